@@ -9,17 +9,28 @@ fn main() {
     let _ = std::fs::create_dir_all(site);
     // Debug builds read the site from disk while they run, so only release builds depend on its files.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    println!("cargo::rerun-if-changed={}", if is_release { site } else { "build.rs" });
+    println!(
+        "cargo::rerun-if-changed={}",
+        if is_release { site } else { "build.rs" }
+    );
 
     let commit = git(&["rev-parse", "--short=12", "HEAD"]);
-    println!("cargo::rustc-env=BUILD_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
-    if let Some(log) = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|log| Path::new(log).exists()) {
+    println!(
+        "cargo::rustc-env=BUILD_COMMIT={}",
+        commit.as_deref().unwrap_or("unknown")
+    );
+    if let Some(log) =
+        git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|log| Path::new(log).exists())
+    {
         println!("cargo::rerun-if-changed={log}");
     }
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
-    let output =
-        Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    let output = Command::new("git")
+        .args(arguments)
+        .output()
+        .ok()
+        .filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -6,13 +6,14 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalDecision, ApprovalRequired, AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest,
-    FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem, RecipesBody, SignInSession,
-    StepUpRequest, UserBody, ZnodeValue,
+    ApprovalBody, ApprovalDecision, ApprovalRequired, AuditAction, AuditPage, CSRF_HEADER,
+    ExecuteRequest, FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem,
+    RecipesBody, SignInSession, StepUpRequest, UserBody, ZnodeValue,
 };
 use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
 use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest, RecordedPeriod,
+    ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest,
+    RecordedPeriod,
 };
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
@@ -85,20 +86,38 @@ pub(crate) const FIRST_DATA_BYTES: usize = 256 * 1024;
 pub(crate) const MAX_DATA_BYTES: usize = 1024 * 1024;
 
 pub(crate) async fn node(cluster: &str, path: &str, max_bytes: usize) -> Result<Node> {
-    get(&format!("{}/node?path={}&bytes={max_bytes}", cluster_url(cluster), encode(path, true))).await
+    get(&format!(
+        "{}/node?path={}&bytes={max_bytes}",
+        cluster_url(cluster),
+        encode(path, true)
+    ))
+    .await
 }
 
 /// Earlier values that the console has seen, the newest first. Also for a deleted znode.
 pub(crate) async fn earlier_values(cluster: &str, path: &ZnodePath) -> Result<Vec<ZnodeValue>> {
-    get(&format!("{}/node/values?path={}", cluster_url(cluster), encode(path.as_str(), true))).await
+    get(&format!(
+        "{}/node/values?path={}",
+        cluster_url(cluster),
+        encode(path.as_str(), true)
+    ))
+    .await
 }
 
 pub(crate) fn export_url(cluster: &str, path: &str) -> String {
-    site_url(&format!("{}/export?path={}", cluster_url(cluster), encode(path, true)))
+    site_url(&format!(
+        "{}/export?path={}",
+        cluster_url(cluster),
+        encode(path, true)
+    ))
 }
 
 pub(crate) fn node_data_url(cluster: &str, path: &str) -> String {
-    site_url(&format!("{}/node/data?path={}", cluster_url(cluster), encode(path, true)))
+    site_url(&format!(
+        "{}/node/data?path={}",
+        cluster_url(cluster),
+        encode(path, true)
+    ))
 }
 
 pub(crate) async fn search(
@@ -108,9 +127,15 @@ pub(crate) async fn search(
     after: Option<&ZnodePath>,
     limit: usize,
 ) -> Result<SearchPage> {
-    let after = after.map(|after| format!("&after={}", encode(after.as_str(), true))).unwrap_or_default();
+    let after = after
+        .map(|after| format!("&after={}", encode(after.as_str(), true)))
+        .unwrap_or_default();
     let query = encode(query, true);
-    get(&format!("{}/search?q={query}&all_data={all_data}&limit={limit}{after}", cluster_url(cluster))).await
+    get(&format!(
+        "{}/search?q={query}&all_data={all_data}&limit={limit}{after}",
+        cluster_url(cluster)
+    ))
+    .await
 }
 
 pub(crate) async fn recorded_period(cluster: &str) -> Result<RecordedPeriod> {
@@ -125,8 +150,14 @@ pub(crate) async fn history_step(
     lock: Option<&str>,
 ) -> Result<HistoryStep> {
     let direction = if forward { "next" } else { "previous" };
-    let path = lock.map(|lock| format!("&path={}", encode(lock, true))).unwrap_or_default();
-    get(&format!("{}/history/step?at={at}&to={direction}{path}", cluster_url(cluster))).await
+    let path = lock
+        .map(|lock| format!("&path={}", encode(lock, true)))
+        .unwrap_or_default();
+    get(&format!(
+        "{}/history/step?at={at}&to={direction}{path}",
+        cluster_url(cluster)
+    ))
+    .await
 }
 
 pub(crate) async fn lock_timeline(
@@ -136,7 +167,10 @@ pub(crate) async fn lock_timeline(
     limit: usize,
 ) -> Result<LockTimeline> {
     let (cluster, path) = (cluster_url(cluster), encode(path, true));
-    get(&format!("{cluster}/history/lock?path={path}&from={from}&to={to}&limit={limit}")).await
+    get(&format!(
+        "{cluster}/history/lock?path={path}&from={from}&to={to}&limit={limit}"
+    ))
+    .await
 }
 
 pub(crate) async fn contention(
@@ -146,13 +180,24 @@ pub(crate) async fn contention(
     limit: usize,
 ) -> Result<ContentionMap> {
     let (cluster, by) = (cluster_url(cluster), json_name(&by));
-    get(&format!("{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}")).await
+    get(&format!(
+        "{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}"
+    ))
+    .await
 }
 
 /// The newest first. `open` selects open or closed incidents.
-pub(crate) async fn incidents(cluster: &str, open: Option<bool>, limit: usize) -> Result<IncidentPage> {
+pub(crate) async fn incidents(
+    cluster: &str,
+    open: Option<bool>,
+    limit: usize,
+) -> Result<IncidentPage> {
     let open = open.map(|open| format!("&open={open}")).unwrap_or_default();
-    get(&format!("{}/incidents?limit={limit}{open}", cluster_url(cluster))).await
+    get(&format!(
+        "{}/incidents?limit={limit}{open}",
+        cluster_url(cluster)
+    ))
+    .await
 }
 
 /// A report for the post-mortem.
@@ -165,7 +210,13 @@ pub(crate) async fn incident_markdown(cluster: &str, id: u64) -> Result<String> 
 /// 0 minutes end the mute.
 pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Result<()> {
     let body = to_json(&MuteRequest { minutes })?;
-    send("POST", &format!("{}/incidents/{id}/mute", cluster_url(cluster)), Some(&body)).await.map(drop)
+    send(
+        "POST",
+        &format!("{}/incidents/{id}/mute", cluster_url(cluster)),
+        Some(&body),
+    )
+    .await
+    .map(drop)
 }
 
 pub(crate) async fn plan(cluster: &str, action: &Action) -> Result<PlanBody> {
@@ -180,8 +231,16 @@ pub(crate) enum ExecuteResponse {
     AwaitsApproval(Box<ApprovalBody>),
 }
 
-pub(crate) async fn execute(cluster: &str, digest: &str, body: &ExecuteRequest) -> Result<ExecuteResponse> {
-    let url = format!("{}/plans/{}/execute", cluster_url(cluster), encode(digest, false));
+pub(crate) async fn execute(
+    cluster: &str,
+    digest: &str,
+    body: &ExecuteRequest,
+) -> Result<ExecuteResponse> {
+    let url = format!(
+        "{}/plans/{}/execute",
+        cluster_url(cluster),
+        encode(digest, false)
+    );
     match send("POST", &url, Some(&to_json(body)?)).await? {
         (202, text) => from_json::<ApprovalRequired>(&text)
             .map(|body| ExecuteResponse::AwaitsApproval(Box::new(body.approval))),
@@ -193,12 +252,20 @@ pub(crate) async fn plan_bulk(cluster: &str, request: &BulkRequest) -> Result<Bu
     post(&format!("{}/bulk", cluster_url(cluster)), request).await
 }
 
-pub(crate) async fn start_bulk(cluster: &str, digest: &str, body: &ExecuteRequest) -> Result<BulkProgress> {
+pub(crate) async fn start_bulk(
+    cluster: &str,
+    digest: &str,
+    body: &ExecuteRequest,
+) -> Result<BulkProgress> {
     post(&format!("{}/execute", bulk_url(cluster, digest)), body).await
 }
 
 pub(crate) async fn bulk_progress(cluster: &str, digest: &str, after: u32) -> Result<BulkProgress> {
-    get(&format!("{}?after={after}&limit=1000", bulk_url(cluster, digest))).await
+    get(&format!(
+        "{}?after={after}&limit=1000",
+        bulk_url(cluster, digest)
+    ))
+    .await
 }
 
 /// Jobs since the console started, without their results.
@@ -207,7 +274,11 @@ pub(crate) async fn bulk_jobs(cluster: &str) -> Result<Vec<BulkProgress>> {
 }
 
 pub(crate) async fn stop_bulk(cluster: &str, digest: &str) -> Result<BulkProgress> {
-    from_json(&send("POST", &format!("{}/stop", bulk_url(cluster, digest)), None).await?.1)
+    from_json(
+        &send("POST", &format!("{}/stop", bulk_url(cluster, digest)), None)
+            .await?
+            .1,
+    )
 }
 
 fn bulk_url(cluster: &str, digest: &str) -> String {
@@ -240,11 +311,19 @@ pub(crate) async fn sign_ins() -> Result<Vec<SignInSession>> {
 }
 
 pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
-    send("POST", &format!("{SIGN_INS}/{}/end", encode(id, false)), None).await.map(drop)
+    send(
+        "POST",
+        &format!("{SIGN_INS}/{}/end", encode(id, false)),
+        None,
+    )
+    .await
+    .map(drop)
 }
 
 pub(crate) async fn end_other_sign_ins() -> Result<()> {
-    send("POST", &format!("{SIGN_INS}/end-others"), None).await.map(drop)
+    send("POST", &format!("{SIGN_INS}/end-others"), None)
+        .await
+        .map(drop)
 }
 
 pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
@@ -252,7 +331,12 @@ pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
 }
 
 pub(crate) async fn permissions(cluster: &str, path: &str) -> Result<PermissionsBody> {
-    get(&format!("{}/may?path={}", cluster_url(cluster), encode(path, true))).await
+    get(&format!(
+        "{}/may?path={}",
+        cluster_url(cluster),
+        encode(path, true)
+    ))
+    .await
 }
 
 /// Requests that the caller made or may decide.
@@ -260,9 +344,17 @@ pub(crate) async fn approvals() -> Result<Vec<ApprovalBody>> {
     get("/api/v1/approvals").await
 }
 
-pub(crate) async fn decide(id: &str, approve: bool, body: &ApprovalDecision) -> Result<ApprovalBody> {
+pub(crate) async fn decide(
+    id: &str,
+    approve: bool,
+    body: &ApprovalDecision,
+) -> Result<ApprovalBody> {
     let verb = if approve { "approve" } else { "reject" };
-    post(&format!("/api/v1/approvals/{}/{verb}", encode(id, false)), body).await
+    post(
+        &format!("/api/v1/approvals/{}/{verb}", encode(id, false)),
+        body,
+    )
+    .await
 }
 
 pub(crate) async fn recipes() -> Result<RecipesBody> {
@@ -270,12 +362,23 @@ pub(crate) async fn recipes() -> Result<RecipesBody> {
 }
 
 pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<RecipeTrial> {
-    post(&format!("{}/recipes/try", cluster_url(cluster)), declaration).await
+    post(
+        &format!("{}/recipes/try", cluster_url(cluster)),
+        declaration,
+    )
+    .await
 }
 
-pub(crate) async fn save_recipe(declaration: &Declaration, replaced_name: Option<&str>) -> Result<()> {
-    let (method, url) = replaced_name.map_or(("POST", RECIPES.to_owned()), |name| ("PUT", recipe_url(name)));
-    send(method, &url, Some(&to_json(declaration)?)).await.map(drop)
+pub(crate) async fn save_recipe(
+    declaration: &Declaration,
+    replaced_name: Option<&str>,
+) -> Result<()> {
+    let (method, url) = replaced_name.map_or(("POST", RECIPES.to_owned()), |name| {
+        ("PUT", recipe_url(name))
+    });
+    send(method, &url, Some(&to_json(declaration)?))
+        .await
+        .map(drop)
 }
 
 pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
@@ -284,8 +387,13 @@ pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
 
 /// One entry for each action, newest first, older than number `after`.
 pub(crate) async fn audit(filters: &str, after: Option<u64>, limit: u32) -> Result<AuditPage> {
-    let after = after.map(|after| format!("&after={after}")).unwrap_or_default();
-    get(&format!("{AUDIT}?each=action&limit={limit}{after}{filters}")).await
+    let after = after
+        .map(|after| format!("&after={after}"))
+        .unwrap_or_default();
+    get(&format!(
+        "{AUDIT}?each=action&limit={limit}{after}{filters}"
+    ))
+    .await
 }
 
 pub(crate) async fn audit_action(id: &str) -> Result<AuditAction> {
@@ -330,13 +438,25 @@ fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
 }
 
 async fn send(method: &str, url: &str, body: Option<&str>) -> Result<(u16, String)> {
-    request(method, url, body, "application/json, application/problem+json").await
+    request(
+        method,
+        url,
+        body,
+        "application/json, application/problem+json",
+    )
+    .await
 }
 
 /// Returns the status and body of a successful response. Redirects to the sign-in page if the session has ended.
-async fn request(method: &str, url: &str, body: Option<&str>, accept: &str) -> Result<(u16, String)> {
+async fn request(
+    method: &str,
+    url: &str,
+    body: Option<&str>,
+    accept: &str,
+) -> Result<(u16, String)> {
     let response = fetch(method, url, body, accept).await;
-    let (status, text) = response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
+    let (status, text) =
+        response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
     if (200..300).contains(&status) {
         return Ok((status, text));
     }
@@ -354,7 +474,12 @@ async fn request(method: &str, url: &str, body: Option<&str>, accept: &str) -> R
     }
 }
 
-async fn fetch(method: &str, url: &str, body: Option<&str>, accept: &str) -> Result<(u16, String), JsValue> {
+async fn fetch(
+    method: &str,
+    url: &str,
+    body: Option<&str>,
+    accept: &str,
+) -> Result<(u16, String), JsValue> {
     let options = web_sys::RequestInit::new();
     let headers = web_sys::Headers::new()?;
     headers.set("accept", accept)?;
@@ -375,5 +500,7 @@ async fn fetch(method: &str, url: &str, body: Option<&str>, accept: &str) -> Res
 }
 
 fn js_error_message(error: &JsValue) -> String {
-    error.dyn_ref::<js_sys::Error>().map_or_else(|| "?".to_owned(), |error| error.message().into())
+    error
+        .dyn_ref::<js_sys::Error>()
+        .map_or_else(|| "?".to_owned(), |error| error.message().into())
 }

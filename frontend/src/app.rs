@@ -26,8 +26,8 @@ use crate::components::{
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
-    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews, Stream,
-    Toasts, theme,
+    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews,
+    Stream, Toasts, theme,
 };
 use crate::{api, pages, text};
 
@@ -36,7 +36,9 @@ pub fn start() {
     if let Some(shell) = document().get_element_by_id("shell") {
         shell.remove();
     }
-    let base_path = document().document_element().and_then(|html| html.get_attribute("data-base-path"));
+    let base_path = document()
+        .document_element()
+        .and_then(|html| html.get_attribute("data-base-path"));
     BASE_PATH.get_or_init(|| base_path.unwrap_or_default());
     // Navigating between the sign-in page and the others reloads the document.
     if is_at(SIGN_IN_PATH) {
@@ -59,10 +61,14 @@ fn show_fatal_error(error: &str) {
     if find_element(".page-failed").is_some() {
         return;
     }
-    let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else { return };
+    let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else {
+        return;
+    };
     banner.set_class_name("page-failed");
     let _ = banner.set_attribute("role", "alert");
-    banner.set_text_content(Some("This page has crashed and no longer updates. Reload it."));
+    banner.set_text_content(Some(
+        "This page has crashed and no longer updates. Reload it.",
+    ));
     let _ = body.append_child(&banner);
 }
 
@@ -111,10 +117,17 @@ fn App() -> impl IntoView {
     let known_clusters = fetch_clusters_on_failure(stream);
     let unknown_cluster = Memo::new(move |_| {
         let cluster_name = cluster_name.get();
-        let known = stream.server.read().as_ref().map(|server| server.clusters.clone());
+        let known = stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| server.clusters.clone());
         let known = known.or_else(|| known_clusters.get())?;
         (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
-            format!("There is no cluster “{cluster_name}”. Available clusters: {}.", known.join(", "))
+            format!(
+                "There is no cluster “{cluster_name}”. Available clusters: {}.",
+                known.join(", ")
+            )
         })
     });
     let content = move || match (unknown_cluster.get(), page.get()) {
@@ -123,14 +136,31 @@ fn App() -> impl IntoView {
         (None, None) => match error.get() {
             Some(message) => error_state("Could not load the clusters", message),
             None if is_at("/") => skeleton(8),
-            None => empty_state(Icon::SEARCH, "Page not found", "There is no page at this address."),
+            None => empty_state(
+                Icon::SEARCH,
+                "Page not found",
+                "There is no page at this address.",
+            ),
         },
     };
     let class = move || frame_class(cluster);
-    let freeze_view =
-        move || freeze_dialog_state.get().map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)));
-    let review_view = move || reviews.open.get().map(|review| untrack(|| review_dialog(review)));
-    let bulk_view = move || bulk_jobs.open.get().map(|dialog| untrack(|| bulk_dialog(dialog)));
+    let freeze_view = move || {
+        freeze_dialog_state
+            .get()
+            .map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)))
+    };
+    let review_view = move || {
+        reviews
+            .open
+            .get()
+            .map(|review| untrack(|| review_dialog(review)))
+    };
+    let bulk_view = move || {
+        bulk_jobs
+            .open
+            .get()
+            .map(|dialog| untrack(|| bulk_dialog(dialog)))
+    };
     view! {
         <a class="skip" href="#main">"Skip to content"</a>
         <div class=class>
@@ -198,7 +228,9 @@ fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<O
 fn fetch_clusters_on_failure(stream: Stream) -> RwSignal<Option<Vec<String>>> {
     let clusters = RwSignal::new(None);
     Effect::new(move || {
-        if stream.connection.get() == ConnectionState::Lost && stream.server.with_untracked(Option::is_none) {
+        if stream.connection.get() == ConnectionState::Lost
+            && stream.server.with_untracked(Option::is_none)
+        {
             spawn_local(async move {
                 if let Ok(names) = api::clusters().await {
                     clusters.set(Some(names));
@@ -213,7 +245,11 @@ fn fetch_clusters_on_failure(stream: Stream) -> RwSignal<Option<Vec<String>>> {
 fn notify_version_change(stream: Stream) {
     let toasts = expect_context::<Toasts>();
     Effect::new(move |first: Option<Option<String>>| {
-        let version = stream.server.read().as_ref().map(|server| server.version.clone());
+        let version = stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| server.version.clone());
         match first.flatten() {
             Some(first) if version.as_ref().is_some_and(|version| *version != first) => {
                 toasts.show_message(Level::Warn, text::UPDATED.to_owned());
@@ -226,9 +262,13 @@ fn notify_version_change(stream: Stream) {
 
 fn update_document_title(router: Router) {
     Effect::new(move || {
-        let Some(route) = router.route() else { return document().set_title("Zooscope") };
+        let Some(route) = router.route() else {
+            return document().set_title("Zooscope");
+        };
         let page = match &route.page {
-            Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => path,
+            Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => {
+                path
+            }
             page => page.name(),
         };
         document().set_title(&format!("{page} · {} · Zooscope", route.cluster));

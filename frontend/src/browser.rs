@@ -16,18 +16,29 @@ pub(crate) fn open_dialog() -> Option<Element> {
 }
 
 pub(crate) fn sibling(element: &Element, forward: bool) -> Option<Element> {
-    if forward { element.next_element_sibling() } else { element.previous_element_sibling() }
+    if forward {
+        element.next_element_sibling()
+    } else {
+        element.previous_element_sibling()
+    }
 }
 
 /// The target of the event or its nearest ancestor that matches.
 pub(crate) fn closest_target(event: &Event, selector: &str) -> Option<Element> {
-    event.target()?.dyn_ref::<Element>()?.closest(selector).ok()?
+    event
+        .target()?
+        .dyn_ref::<Element>()?
+        .closest(selector)
+        .ok()?
 }
 
 /// `false` if the container was removed.
 pub(crate) fn is_inside(container: NodeRef<Div>, target: Option<EventTarget>) -> bool {
     let node = target.as_ref().and_then(|target| target.dyn_ref());
-    container.try_get_untracked().flatten().is_some_and(|container| container.contains(node))
+    container
+        .try_get_untracked()
+        .flatten()
+        .is_some_and(|container| container.contains(node))
 }
 
 /// Shift does not count.
@@ -51,7 +62,11 @@ pub(crate) fn focus_without_scrolling<E: ElementType<Output: JsCast + Clone>>(el
 
 /// Restores the focus if the current update of the DOM drops it by moving the focused element.
 pub(crate) fn keep_focus() {
-    let focused = || document().active_element().filter(|element| element.tag_name() != "BODY");
+    let focused = || {
+        document()
+            .active_element()
+            .filter(|element| element.tag_name() != "BODY")
+    };
     let Some(element) = focused() else { return };
     queue_microtask(move || {
         if focused().is_none() {
@@ -111,7 +126,10 @@ pub(crate) fn latest_response<T: Send + Sync + 'static, R: Future<Output = T> + 
         last_sent.set_value(number);
         wasm_bindgen_futures::spawn_local(async move {
             let response = request.await;
-            if last_shown.try_get_value().is_some_and(|shown| shown < number) {
+            if last_shown
+                .try_get_value()
+                .is_some_and(|shown| shown < number)
+            {
                 last_shown.set_value(number);
                 signal.set(response);
             }

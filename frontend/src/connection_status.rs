@@ -45,10 +45,14 @@ impl ConnectionStatus {
         match self {
             Self::Offline => "browser offline".to_owned(),
             Self::Connecting => "connecting".to_owned(),
-            Self::Disconnected(millis) => format!("disconnected · stale {}", format_duration(*millis)),
+            Self::Disconnected(millis) => {
+                format!("disconnected · stale {}", format_duration(*millis))
+            }
             Self::ConnectingToZooKeeper => "connecting to ZooKeeper".to_owned(),
             Self::Scanning(read, 0) => format!("scanning · {}", format_number(*read)),
-            Self::Scanning(read, total) => format!("scanning · {} %", (read * 100 / total).min(100)),
+            Self::Scanning(read, total) => {
+                format!("scanning · {} %", (read * 100 / total).min(100))
+            }
             Self::Past { .. } => "not live".to_owned(),
             Self::Live(millis) => format!("live · {}", format_duration(*millis)),
             Self::Stale(None) => "stale".to_owned(),
@@ -66,13 +70,19 @@ impl ConnectionStatus {
             Self::ConnectingToZooKeeper => "The console is connecting to ZooKeeper.",
             Self::Scanning(read, 0) => return format!("{} znodes read", format_number(*read)),
             Self::Scanning(read, total) => {
-                return format!("{} of about {} znodes read", format_number(*read), format_number(*total));
+                return format!(
+                    "{} of about {} znodes read",
+                    format_number(*read),
+                    format_number(*total)
+                );
             }
             Self::Past { in_gap: false } => "This page shows the past.",
             Self::Past { in_gap: true } => {
                 "The console recorded nothing at this moment. This page shows the last known state before it."
             }
-            Self::Live(_) => "All data is up to date. The number is the time since ZooKeeper last answered.",
+            Self::Live(_) => {
+                "All data is up to date. The number is the time since ZooKeeper last answered."
+            }
             Self::Stale(_) => {
                 "The console has lost ZooKeeper or is loading all znodes again. The data may be outdated."
             }
@@ -89,7 +99,11 @@ const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);
-    if step == 0 { (random * 300.0) as u32 } else { (f64::from(step) * (0.8 + 0.4 * random)) as u32 }
+    if step == 0 {
+        (random * 300.0) as u32
+    } else {
+        (f64::from(step) * (0.8 + 0.4 * random)) as u32
+    }
 }
 
 #[cfg(test)]
@@ -98,9 +112,18 @@ mod tests {
 
     #[test]
     fn scan_progress_handles_unknown_total() {
-        assert_eq!(ConnectionStatus::Scanning(1_200, 0).label(), "scanning · 1\u{202f}200");
-        assert_eq!(ConnectionStatus::Scanning(50, 200).label(), "scanning · 25 %");
-        assert_eq!(ConnectionStatus::Scanning(500, 200).label(), "scanning · 100 %");
+        assert_eq!(
+            ConnectionStatus::Scanning(1_200, 0).label(),
+            "scanning · 1\u{202f}200"
+        );
+        assert_eq!(
+            ConnectionStatus::Scanning(50, 200).label(),
+            "scanning · 25 %"
+        );
+        assert_eq!(
+            ConnectionStatus::Scanning(500, 200).label(),
+            "scanning · 100 %"
+        );
         assert_eq!(ConnectionStatus::Live(449).label(), "live · 0.4 s");
     }
 

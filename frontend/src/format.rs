@@ -28,12 +28,20 @@ pub fn or_unknown(text: Option<String>) -> String {
 
 /// Like [`format_duration`], without tenths of a second. For values that update once a second.
 pub fn format_duration_seconds(millis: u64) -> String {
-    if millis < 10_000 { format!("{} s", millis / 1000) } else { format_duration(millis) }
+    if millis < 10_000 {
+        format!("{} s", millis / 1000)
+    } else {
+        format_duration(millis)
+    }
 }
 
 /// `31 ms`, or like [`format_duration`] from one second on.
 pub fn format_latency(millis: u64) -> String {
-    if millis < 1_000 { format!("{millis} ms") } else { format_duration(millis) }
+    if millis < 1_000 {
+        format!("{millis} ms")
+    } else {
+        format_duration(millis)
+    }
 }
 
 /// Time left, rounded up to seconds; `now` at the end.
@@ -90,14 +98,20 @@ pub fn format_size(bytes: u64) -> String {
 pub fn format_preview(data: &[u8]) -> String {
     match truncated_text(data) {
         Some(text) => escape_invisible(&text.split_whitespace().collect::<Vec<_>>().join(" ")),
-        None => data.iter().take(24).map(|byte| format!("{byte:02x} ")).collect(),
+        None => data
+            .iter()
+            .take(24)
+            .map(|byte| format!("{byte:02x} "))
+            .collect(),
     }
 }
 
 /// The beginning of a text, without a truncated character at its end. `None` if it is not UTF-8.
 pub fn truncated_text(data: &[u8]) -> Option<&str> {
     match std::str::from_utf8(data) {
-        Err(error) if error.error_len().is_none() => std::str::from_utf8(&data[..error.valid_up_to()]).ok(),
+        Err(error) if error.error_len().is_none() => {
+            std::str::from_utf8(&data[..error.valid_up_to()]).ok()
+        }
         text => text.ok(),
     }
 }
@@ -105,14 +119,21 @@ pub fn truncated_text(data: &[u8]) -> Option<&str> {
 /// Reads `90s`, `30m`, `12h` or `7d` as milliseconds.
 pub fn parse_duration(text: &str) -> Option<u64> {
     let duration = humantime::parse_duration(text).ok()?;
-    u64::try_from(duration.as_millis()).ok().filter(|millis| *millis > 0)
+    u64::try_from(duration.as_millis())
+        .ok()
+        .filter(|millis| *millis > 0)
 }
 
 /// `2026-03-04 05:06:07.089`, for times from 1970 to 9999.
 pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
-    let local = epoch_millis.saturating_add(offset_minutes * 60_000).clamp(0, LAST_MILLIS_OF_9999);
+    let local = epoch_millis
+        .saturating_add(offset_minutes * 60_000)
+        .clamp(0, LAST_MILLIS_OF_9999);
     let time = UNIX_EPOCH + Duration::from_millis(local.unsigned_abs());
-    humantime::format_rfc3339_millis(time).to_string().replace('T', " ").replace('Z', "")
+    humantime::format_rfc3339_millis(time)
+        .to_string()
+        .replace('T', " ")
+        .replace('Z', "")
 }
 
 pub fn format_time(epoch_millis: i64, offset_minutes: i64) -> String {
@@ -130,7 +151,12 @@ pub fn polyline_points(values: &[u32], width: f64, height: f64) -> String {
         let y = height - f64::from(*value) / max * (height - 2.0) - 1.0;
         format!("{:.1},{y:.1}", index as f64 * step)
     };
-    values.iter().enumerate().map(point).collect::<Vec<_>>().join(" ")
+    values
+        .iter()
+        .enumerate()
+        .map(point)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[cfg(test)]
@@ -158,7 +184,10 @@ mod tests {
         }
         assert_eq!(format_duration_seconds(9_999), "9 s");
         assert_eq!(format_duration_seconds(134_000), "2m 14s");
-        assert_eq!((format_latency(999), format_latency(1_000)), ("999 ms".to_owned(), "1.0 s".to_owned()));
+        assert_eq!(
+            (format_latency(999), format_latency(1_000)),
+            ("999 ms".to_owned(), "1.0 s".to_owned())
+        );
     }
 
     #[test]
@@ -214,9 +243,18 @@ mod tests {
     #[test]
     fn timestamps_follow_the_calendar() {
         assert_eq!(format_timestamp(0, 0), "1970-01-01 00:00:00.000");
-        assert_eq!(format_timestamp(951_782_400_000, 0), "2000-02-29 00:00:00.000");
-        assert_eq!(format_timestamp(1_772_600_767_089, 0), "2026-03-04 05:06:07.089");
-        assert_eq!(format_timestamp(1_772_600_767_089, 120), "2026-03-04 07:06:07.089");
+        assert_eq!(
+            format_timestamp(951_782_400_000, 0),
+            "2000-02-29 00:00:00.000"
+        );
+        assert_eq!(
+            format_timestamp(1_772_600_767_089, 0),
+            "2026-03-04 05:06:07.089"
+        );
+        assert_eq!(
+            format_timestamp(1_772_600_767_089, 120),
+            "2026-03-04 07:06:07.089"
+        );
         assert_eq!(format_timestamp(-1, 0), "1970-01-01 00:00:00.000");
         assert_eq!(format_timestamp(i64::MAX, 0), "9999-12-31 23:59:59.999");
         assert_eq!(format_time(1_772_600_767_089, 0), "05:06:07.089");
@@ -230,7 +268,10 @@ mod tests {
 
     #[test]
     fn scale_starts_at_zero() {
-        assert_eq!(polyline_points(&[0, 10, 5], 60.0, 16.0), "0.0,15.0 30.0,1.0 60.0,8.0");
+        assert_eq!(
+            polyline_points(&[0, 10, 5], 60.0, 16.0),
+            "0.0,15.0 30.0,1.0 60.0,8.0"
+        );
         assert_eq!(polyline_points(&[0, 0], 60.0, 16.0), "0.0,15.0 60.0,15.0");
     }
 }

@@ -37,22 +37,34 @@ const HELD_LONG: &str = "held_long";
 const WAITING_LONG: &str = "waiting_long";
 
 fn time_held(lock: Row<Lock>) -> AnyView {
-    let since =
-        |lock: &Lock| lock.held_since.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
+    let since = |lock: &Lock| {
+        lock.held_since
+            .filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat))
+    };
     lock_duration(lock, since, HELD_LONG)
 }
 
 fn longest_wait(lock: Row<Lock>) -> AnyView {
-    let is_lower_bound =
-        move || lock.read().as_ref().is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat));
+    let is_lower_bound = move || {
+        lock.read()
+            .as_ref()
+            .is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat))
+    };
     let duration = lock_duration(lock, |lock| lock.waiting_since, WAITING_LONG);
     view! { {lower_bound_sign(is_lower_bound)} {duration} }.into_any()
 }
 
 /// Has the colour of the lock's finding with this code.
-fn lock_duration(lock: Row<Lock>, since: fn(&Lock) -> Option<Timestamp>, code: &'static str) -> AnyView {
-    let level =
-        move || lock.read().as_ref().map_or(Level::Ok, |lock| level_of_codes(&lock.findings, &[code]));
+fn lock_duration(
+    lock: Row<Lock>,
+    since: fn(&Lock) -> Option<Timestamp>,
+    code: &'static str,
+) -> AnyView {
+    let level = move || {
+        lock.read()
+            .as_ref()
+            .map_or(Level::Ok, |lock| level_of_codes(&lock.findings, &[code]))
+    };
     elapsed_with_level(move || lock.read().as_ref().and_then(since), level).into_any()
 }
 
@@ -63,5 +75,12 @@ fn oldest_item_age(queue: Row<Queue>) -> AnyView {
 }
 
 fn depth_trend(queue: Row<Queue>) -> AnyView {
-    sparkline(move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default()).into_any()
+    sparkline(move || {
+        queue
+            .read()
+            .as_ref()
+            .map(|queue| queue.trend.clone())
+            .unwrap_or_default()
+    })
+    .into_any()
 }

@@ -63,7 +63,10 @@ pub static PAGES: [(&str, Page, &str); 13] = [
 impl Page {
     pub fn name(&self) -> &'static str {
         let list = self.clone().list_page();
-        PAGES.iter().find(|(_, page, _)| *page == list).map_or("", |(.., name)| name)
+        PAGES
+            .iter()
+            .find(|(_, page, _)| *page == list)
+            .map_or("", |(.., name)| name)
     }
 
     fn segment(&self) -> &'static str {
@@ -141,13 +144,20 @@ pub struct Route {
 
 impl Route {
     pub fn new(cluster: &str, page: Page) -> Self {
-        Self { cluster: cluster.to_owned(), page, query: Vec::new() }
+        Self {
+            cluster: cluster.to_owned(),
+            page,
+            query: Vec::new(),
+        }
     }
 
     /// The znode of an event, with the change of its data opened.
     pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
         let route = Self::new(cluster, Page::Tree(Some(event.path.as_ref()?.to_string())));
-        match event.previous_zxid.filter(|_| event.kind == EventKind::DataChanged) {
+        match event
+            .previous_zxid
+            .filter(|_| event.kind == EventKind::DataChanged)
+        {
             Some(zxid) => Some(route.with("change", &zxid.to_string())),
             None => Some(route),
         }
@@ -155,8 +165,13 @@ impl Route {
 
     /// `None` if there is no such page.
     pub fn parse(path: &str, query: &str) -> Option<Self> {
-        let mut segments = path.strip_prefix(&site_url("/"))?.trim_matches('/').split('/');
-        let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else { return None };
+        let mut segments = path
+            .strip_prefix(&site_url("/"))?
+            .trim_matches('/')
+            .split('/');
+        let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else {
+            return None;
+        };
         let segment = segments.next().unwrap_or("overview");
         if cluster.is_empty() || segments.next().is_some() {
             return None;
@@ -172,15 +187,30 @@ impl Route {
             "session" => Page::Session(take("id")?),
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
-            _ => PAGES.iter().map(|(_, page, _)| page).find(|page| page.segment() == segment)?.clone(),
+            _ => PAGES
+                .iter()
+                .map(|(_, page, _)| page)
+                .find(|page| page.segment() == segment)?
+                .clone(),
         };
-        Some(Self { cluster: decode(cluster), page, query: pairs })
+        Some(Self {
+            cluster: decode(cluster),
+            page,
+            query: pairs,
+        })
     }
 
     pub fn href(&self) -> String {
-        let mut text = site_url(&format!("/c/{}/{}", encode(&self.cluster, false), self.page.segment()));
+        let mut text = site_url(&format!(
+            "/c/{}/{}",
+            encode(&self.cluster, false),
+            self.page.segment()
+        ));
         let names = self.page.parameter();
-        let rest = self.query.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let rest = self
+            .query
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str()));
         for (index, (key, value)) in names.into_iter().chain(rest).enumerate() {
             text.push(if index == 0 { '?' } else { '&' });
             text.push_str(&encode(key, false));
@@ -191,7 +221,10 @@ impl Route {
     }
 
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+        self.query
+            .iter()
+            .find(|(known, _)| known == key)
+            .map(|(_, value)| value.as_str())
     }
 
     /// The moment in the URL, which links to other pages keep.
@@ -206,15 +239,24 @@ impl Route {
 
     /// Another page of the cluster, at the same moment.
     pub fn link(&self, page: Page) -> Self {
-        let kept = self.query.iter().filter(|(key, _)| key == MOMENT || key == SPAN);
-        Self { cluster: self.cluster.clone(), page, query: kept.cloned().collect() }
+        let kept = self
+            .query
+            .iter()
+            .filter(|(key, _)| key == MOMENT || key == SPAN);
+        Self {
+            cluster: self.cluster.clone(),
+            page,
+            query: kept.cloned().collect(),
+        }
     }
 
     /// The list beside which the selected object is shown.
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
         let object_keys = ["item", "session", "change", "view", "as"];
-        object_keys.into_iter().fold(Self { page, ..self }, |route, key| route.with(key, ""))
+        object_keys
+            .into_iter()
+            .fold(Self { page, ..self }, |route, key| route.with(key, ""))
     }
 
     /// Sets a query parameter, or removes it if the value is empty.
@@ -242,20 +284,36 @@ fn parse_query(query: &str) -> Vec<(String, String)> {
     let query = query.strip_prefix('?').unwrap_or(query);
     let parts = query.split('&').filter(|part| !part.is_empty());
     let pairs = parts.map(|part| part.split_once('=').unwrap_or((part, "")));
-    pairs.map(|(key, value)| (decode(key), decode(value))).collect()
+    pairs
+        .map(|(key, value)| (decode(key), decode(value)))
+        .collect()
 }
 
 /// Everything that `encodeURIComponent` escapes.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
 const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/').remove(b':').remove(b'*');
 
 /// Slashes stay readable in query strings, where they are allowed.
 pub fn encode(text: &str, keep_slashes: bool) -> String {
-    utf8_percent_encode(text, if keep_slashes { ESCAPED_IN_QUERY } else { ESCAPED }).to_string()
+    utf8_percent_encode(
+        text,
+        if keep_slashes {
+            ESCAPED_IN_QUERY
+        } else {
+            ESCAPED
+        },
+    )
+    .to_string()
 }
 
 fn decode(text: &str) -> String {
-    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+    percent_decode_str(&text.replace('+', " "))
+        .decode_utf8_lossy()
+        .into_owned()
 }
 
 /// The sign-in page returns to the page `back`.
@@ -268,7 +326,10 @@ pub fn sign_in_url(back: Option<&str>) -> String {
 
 /// The `back` parameter is parsed as a page and written again, so it can never leave the site.
 pub fn return_url(query: &str) -> String {
-    let back = parse_query(query).into_iter().find(|(key, _)| key == "back").map(|(_, back)| back);
+    let back = parse_query(query)
+        .into_iter()
+        .find(|(key, _)| key == "back")
+        .map(|(_, back)| back);
     let route = back.and_then(|back| {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
         Route::parse(path, query)
@@ -278,7 +339,9 @@ pub fn return_url(query: &str) -> String {
 
 /// The error of the identity provider's redirect.
 pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
-    let (_, reason) = parse_query(query).into_iter().find(|(key, _)| key == "why")?;
+    let (_, reason) = parse_query(query)
+        .into_iter()
+        .find(|(key, _)| key == "why")?;
     SignInError::from_name(&reason)
 }
 
@@ -311,8 +374,9 @@ mod tests {
             Page::Approvals,
         ];
         for page in pages {
-            let route =
-                Route::new("prod eu/1", page).with("q", "path:/a/** type:deleted").with("sort", "held");
+            let route = Route::new("prod eu/1", page)
+                .with("q", "path:/a/** type:deleted")
+                .with("sort", "held");
             let href = route.href();
             let (path, query) = href.split_once('?').unwrap_or((&href, ""));
             assert_eq!(Route::parse(path, query), Some(route));
@@ -339,7 +403,10 @@ mod tests {
         ] {
             assert_eq!(Route::parse(path, ""), None, "{path}");
         }
-        assert_eq!(Route::parse("/c/eu", ""), Some(Route::new("eu", Page::Overview)));
+        assert_eq!(
+            Route::parse("/c/eu", ""),
+            Some(Route::new("eu", Page::Overview))
+        );
     }
 
     #[test]
@@ -347,10 +414,21 @@ mod tests {
         let route = |kind| {
             let path = ZnodePath::parse("/config").ok();
             let previous_zxid = Some(Zxid(7));
-            let event = Event { seq: 1, at: Timestamp(0), kind, path, zxid: None, previous_zxid, note: None };
+            let event = Event {
+                seq: 1,
+                at: Timestamp(0),
+                kind,
+                path,
+                zxid: None,
+                previous_zxid,
+                note: None,
+            };
             Route::of_event("eu", &event).unwrap()
         };
-        assert_eq!(route(EventKind::DataChanged).href(), "/c/eu/tree?path=/config&change=7");
+        assert_eq!(
+            route(EventKind::DataChanged).href(),
+            "/c/eu/tree?path=/config&change=7"
+        );
         assert_eq!(route(EventKind::DataChanged).list().href(), "/c/eu/tree");
         assert_eq!(route(EventKind::Created).href(), "/c/eu/tree?path=/config");
     }
@@ -364,7 +442,9 @@ mod tests {
     #[test]
     fn links_keep_the_moment_but_not_the_filter() {
         let moment = Timestamp(1_772_600_767_089);
-        let locks = Route::new("eu", Page::Locks).with(MOMENT, &moment.to_string()).with("q", "billing");
+        let locks = Route::new("eu", Page::Locks)
+            .with(MOMENT, &moment.to_string())
+            .with("q", "billing");
         assert_eq!(locks.moment(), Some(moment));
         let tree = locks.link(Page::Tree(None));
         assert_eq!(tree.href(), "/c/eu/tree?at=2026-03-04T05:06:07.089Z");
@@ -380,22 +460,31 @@ mod tests {
 
     #[test]
     fn sign_in_returns_to_the_same_page() {
-        let lock =
-            Route::new("prod eu", Page::Lock("/app/locks/büro & co?#".to_owned())).with("sort", "held");
+        let lock = Route::new("prod eu", Page::Lock("/app/locks/büro & co?#".to_owned()))
+            .with("sort", "held");
         let lock_url = lock.href();
         let sign_in_page = sign_in_url(Some(&lock_url));
         let (path, query) = sign_in_page.split_once('?').unwrap();
         assert_eq!((path, return_url(query)), (SIGN_IN_PATH, lock_url));
         assert_eq!(return_url(""), "/");
         assert_eq!(sign_in_url(None), "/login");
-        assert_eq!(sign_in_url(Some(&format!("/c/eu/locks?q={}", "a".repeat(1_000)))), "/login");
+        assert_eq!(
+            sign_in_url(Some(&format!("/c/eu/locks?q={}", "a".repeat(1_000)))),
+            "/login"
+        );
     }
 
     #[test]
     fn only_known_errors_are_shown() {
-        assert_eq!(parse_sign_in_error("?why=no_role&back=/c/eu"), Some(SignInError::NoRole));
+        assert_eq!(
+            parse_sign_in_error("?why=no_role&back=/c/eu"),
+            Some(SignInError::NoRole)
+        );
         for error in SignInError::ALL {
-            assert_eq!(parse_sign_in_error(&format!("why={}", error.name())), Some(error));
+            assert_eq!(
+                parse_sign_in_error(&format!("why={}", error.name())),
+                Some(error)
+            );
         }
         for query in ["", "?back=/c/eu", "?why=", "?why=call+0800", "?why=<b>"] {
             assert_eq!(parse_sign_in_error(query), None, "{query}");
@@ -417,6 +506,9 @@ mod tests {
             let url = return_url(&format!("?back={}", encode(foreign, false)));
             assert!(url == "/" || url.starts_with("/c/"), "{foreign}: {url}");
         }
-        assert!(return_url("back=//c/eu").starts_with("/c/eu/"), "slashes at the ends mean nothing");
+        assert!(
+            return_url("back=//c/eu").starts_with("/c/eu/"),
+            "slashes at the ends mean nothing"
+        );
     }
 }

@@ -23,8 +23,7 @@ pub const CONNECTING_BODY: &str =
     "The console has no ZooKeeper session yet. This page updates when it is connected.";
 
 pub const OFFLINE_CAUSE: &str = "This page reconnects when the network is back.";
-pub const LOST_CAUSE: &str =
-    "The console has stopped, or the network or a proxy blocks its WebSocket. This page keeps reconnecting.";
+pub const LOST_CAUSE: &str = "The console has stopped, or the network or a proxy blocks its WebSocket. This page keeps reconnecting.";
 pub const NO_ANSWER_CAUSE: &str = "No server has answered yet.";
 pub const READ_ONLY_CAUSE: &str = "The server has lost its quorum, and may have missed changes.";
 pub const LAST_KNOWN_STATE: &str = "You see the last known state.";
@@ -39,34 +38,39 @@ pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recip
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
 pub const UNCERTAIN_LOCK: &str = "Type uncertain. Declare it under Recipes to enable actions.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
-pub const HELD_NOT_SEEN: &str = "An upper bound: the console did not see when the lock was acquired.";
+pub const HELD_NOT_SEEN: &str =
+    "An upper bound: the console did not see when the lock was acquired.";
 
 // Queues.
 pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
 pub const ITEM_GONE: &str = "This item is no longer in the queue.";
 pub const ITEM_TAKEN: &str = "A consumer is processing this item.";
-pub const NO_QUEUE_BODY: &str = "No queue was detected at this path. This page updates when one is.";
+pub const NO_QUEUE_BODY: &str =
+    "No queue was detected at this path. This page updates when one is.";
 
 // Tree.
-pub const NO_NODE_BODY: &str = "It was deleted or never created. This page updates when it is created.";
-pub const CHOOSE_BODY: &str = "Select a znode in the tree. Use the arrow keys to move, expand and collapse.";
+pub const NO_NODE_BODY: &str =
+    "It was deleted or never created. This page updates when it is created.";
+pub const CHOOSE_BODY: &str =
+    "Select a znode in the tree. Use the arrow keys to move, expand and collapse.";
 pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
 pub const NOT_READABLE: &str =
     "The console is not allowed to read this znode. Its data and children are unknown.";
 
-pub const STAT_WITHHELD: &str =
-    "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
+pub const STAT_WITHHELD: &str = "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
 pub const FIRST_SEEN: &str =
     "A lower bound: the console cannot read the znode, and only knows when it first saw it.";
 
 // Editor.
-pub const MEMBER_NOT_EDITABLE: &str = "This znode belongs to a lock or queue. Use the actions on its page.";
+pub const MEMBER_NOT_EDITABLE: &str =
+    "This znode belongs to a lock or queue. Use the actions on its page.";
 pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 1 MB cannot be edited.";
 pub const EDITED_AS_BASE64: &str =
     "A text field would change this data, so it is edited as base64. You can also load a file.";
 pub const DISCARD_UNSAVED: &str = "Discard your unsaved changes?";
 pub const DELETED_MEANWHILE: &str = "This znode was deleted while you were editing it.";
-pub const RECREATED_MEANWHILE: &str = "This znode was deleted and created again while you were editing it.";
+pub const RECREATED_MEANWHILE: &str =
+    "This znode was deleted and created again while you were editing it.";
 pub const COPY_UNSAVED: &str = "Copy your text to keep it.";
 pub const CONFLICT: &str = "You both changed the same lines. Choose which version to keep.";
 pub const MERGED: &str = "Both changes are merged.";
@@ -125,9 +129,15 @@ pub fn queue_kind(kind: QueueKind) -> &'static str {
 /// A word and its explanation.
 pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
     match confidence {
-        Confidence::Declared => ("declared", "Declared in the configuration or under Recipes."),
+        Confidence::Declared => (
+            "declared",
+            "Declared in the configuration or under Recipes.",
+        ),
         Confidence::Certain => ("certain", "Only this recipe uses this layout."),
-        Confidence::Likely => ("likely", "Probably this recipe. Declare it under Recipes to enable actions."),
+        Confidence::Likely => (
+            "likely",
+            "Probably this recipe. Declare it under Recipes to enable actions.",
+        ),
     }
 }
 
@@ -208,8 +218,13 @@ pub fn search_progress(found: &SearchPage) -> String {
         0 => "No matches".to_owned(),
         count => many(count as u64, "match", "matches"),
     };
-    let part = (found.searched < found.total).then(|| format!("{} of ", format_number(found.searched)));
-    format!("{matches} in {}{}", part.unwrap_or_default(), many(found.total, "znode", "znodes"))
+    let part =
+        (found.searched < found.total).then(|| format!("{} of ", format_number(found.searched)));
+    format!(
+        "{matches} in {}{}",
+        part.unwrap_or_default(),
+        many(found.total, "znode", "znodes")
+    )
 }
 
 pub fn partly_searched(count: u64) -> String {
@@ -221,7 +236,10 @@ pub fn partly_searched(count: u64) -> String {
 pub fn search_all_data(truncated: u64) -> String {
     match truncated {
         0 => "Search all data".to_owned(),
-        count => format!("Search all data of {}", many(count, "large znode", "large znodes")),
+        count => format!(
+            "Search all data of {}",
+            many(count, "large znode", "large znodes")
+        ),
     }
 }
 
@@ -233,11 +251,19 @@ pub fn unknown_terms(terms: &[String]) -> String {
 }
 
 pub fn many(count: u64, one: &str, several: &str) -> String {
-    if count == 1 { format!("1 {one}") } else { format!("{} {several}", format_number(count)) }
+    if count == 1 {
+        format!("1 {one}")
+    } else {
+        format!("{} {several}", format_number(count))
+    }
 }
 
 pub fn needs_confirm(expected: &str, empty: bool) -> String {
-    if empty { format!("Type {expected} to confirm.") } else { format!("The text is not {expected} yet.") }
+    if empty {
+        format!("Type {expected} to confirm.")
+    } else {
+        format!("The text is not {expected} yet.")
+    }
 }
 
 pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
@@ -252,58 +278,112 @@ pub fn holds_now(names: &[String]) -> String {
         [one] => format!("{one} now holds the lock."),
         [one, two] => format!("{one} and {two} now hold the lock."),
         [one, two, rest @ ..] => {
-            format!("{one}, {two} and {} now hold the lock.", many(rest.len() as u64, "other", "others"))
+            format!(
+                "{one}, {two} and {} now hold the lock.",
+                many(rest.len() as u64, "other", "others")
+            )
         }
     }
 }
 
 pub fn plan_size(steps: usize, checks: usize) -> String {
     let steps = many(steps as u64, "step", "steps");
-    format!("{steps}, {}", many(checks as u64, "final check", "final checks"))
+    format!(
+        "{steps}, {}",
+        many(checks as u64, "final check", "final checks")
+    )
 }
 
 pub fn step(step: &Step) -> (&'static str, String) {
     match step {
-        Step::Pin { path, czxid } => ("Pin", format!("{path} by rewriting its data (czxid {czxid})")),
-        Step::Touch { path, version } => {
-            ("Touch", format!("{path} by rewriting its data (version {version})"))
-        }
+        Step::Pin { path, czxid } => (
+            "Pin",
+            format!("{path} by rewriting its data (czxid {czxid})"),
+        ),
+        Step::Touch { path, version } => (
+            "Touch",
+            format!("{path} by rewriting its data (version {version})"),
+        ),
         Step::Delete { path, version } => ("Delete", format!("{path} at version {version}")),
-        Step::RequestRelease { path, version } => {
-            ("Write", format!("{} to {path} at version {version}", Step::REVOKE_MESSAGE))
-        }
-        Step::TryLock { path } => {
-            ("Try", format!("{path}: create and delete it, which fails if a consumer holds it"))
-        }
-        Step::Rename { from, path } => ("Move", format!("{from} to {path}, with the same data and ACL")),
+        Step::RequestRelease { path, version } => (
+            "Write",
+            format!("{} to {path} at version {version}", Step::REVOKE_MESSAGE),
+        ),
+        Step::TryLock { path } => (
+            "Try",
+            format!("{path}: create and delete it, which fails if a consumer holds it"),
+        ),
+        Step::Rename { from, path } => (
+            "Move",
+            format!("{from} to {path}, with the same data and ACL"),
+        ),
         Step::Check { path, version } => ("Check", format!("{path} is at version {version}")),
-        Step::CreateDirectory { path, acl_of } => {
-            ("Create", format!("{path} if it is missing, with the ACL of {acl_of}"))
+        Step::CreateDirectory { path, acl_of } => (
+            "Create",
+            format!("{path} if it is missing, with the ACL of {acl_of}"),
+        ),
+        Step::CreateOrigin { path, of, .. } => (
+            "Record",
+            format!("the old path of {of}, your reason, name and the time in {path}"),
+        ),
+        Step::Create {
+            prefix,
+            data,
+            acl_of,
+            mode,
+        } => {
+            let number = if *mode == CreateMode::Sequential {
+                "…"
+            } else {
+                ""
+            };
+            (
+                "Create",
+                format!(
+                    "{prefix}{number} with {} bytes and the ACL of {acl_of}",
+                    data.0.len()
+                ),
+            )
         }
-        Step::CreateOrigin { path, of, .. } => {
-            ("Record", format!("the old path of {of}, your reason, name and the time in {path}"))
-        }
-        Step::Create { prefix, data, acl_of, mode } => {
-            let number = if *mode == CreateMode::Sequential { "…" } else { "" };
-            ("Create", format!("{prefix}{number} with {} bytes and the ACL of {acl_of}", data.0.len()))
-        }
-        Step::SetData { path, version, size, .. } => {
-            ("Write", format!("{size} bytes to {path} at version {version}"))
-        }
-        Step::SetAcl { path, acl_version, .. } => {
-            ("Replace", format!("the ACL of {path} at ACL version {acl_version}"))
-        }
-        Step::Recreate { path, size, .. } => {
-            ("Create", format!("{path} with its stored data ({size} bytes) and ACL"))
-        }
-        Step::Move { from, prefix } => ("Move", format!("{from} to {prefix}…, with the same data and ACL")),
+        Step::SetData {
+            path,
+            version,
+            size,
+            ..
+        } => (
+            "Write",
+            format!("{size} bytes to {path} at version {version}"),
+        ),
+        Step::SetAcl {
+            path, acl_version, ..
+        } => (
+            "Replace",
+            format!("the ACL of {path} at ACL version {acl_version}"),
+        ),
+        Step::Recreate { path, size, .. } => (
+            "Create",
+            format!("{path} with its stored data ({size} bytes) and ACL"),
+        ),
+        Step::Move { from, prefix } => (
+            "Move",
+            format!("{from} to {prefix}…, with the same data and ACL"),
+        ),
     }
 }
 
 pub fn permissions(bits: u32) -> String {
-    const WORDS: [(u32, &str); 5] =
-        [(1, "read"), (2, "write"), (4, "create"), (8, "delete"), (16, "administer")];
-    let given: Vec<&str> = WORDS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, word)| *word).collect();
+    const WORDS: [(u32, &str); 5] = [
+        (1, "read"),
+        (2, "write"),
+        (4, "create"),
+        (8, "delete"),
+        (16, "administer"),
+    ];
+    let given: Vec<&str> = WORDS
+        .iter()
+        .filter(|(bit, _)| bits & bit != 0)
+        .map(|(_, word)| *word)
+        .collect();
     match given.len() {
         0 => "nothing".to_owned(),
         5 => "everything".to_owned(),
@@ -332,7 +412,11 @@ pub fn missed_versions(before: i32, after: i32) -> Option<String> {
     match after - before {
         ..=1 => None,
         2 => Some(format!("The console missed version {}.", before + 1)),
-        _ => Some(format!("The console missed versions {} to {}.", before + 1, after - 1)),
+        _ => Some(format!(
+            "The console missed versions {} to {}.",
+            before + 1,
+            after - 1
+        )),
     }
 }
 
@@ -355,14 +439,21 @@ mod tests {
 
     #[test]
     fn lead_ends_at_first_sentence() {
-        assert_eq!(split_first_sentence("No undo. Queue again."), Some(("No undo.", "Queue again.")));
+        assert_eq!(
+            split_first_sentence("No undo. Queue again."),
+            Some(("No undo.", "Queue again."))
+        );
         assert_eq!(split_first_sentence("This cannot be undone."), None);
         assert_eq!(split_first_sentence("`a. b` is there. More"), None);
     }
 
     #[test]
     fn released_lock_names_its_holders() {
-        let names = |count: usize| ["ann", "bob", "cid", "dan"][..count].iter().map(|n| (*n).to_owned());
+        let names = |count: usize| {
+            ["ann", "bob", "cid", "dan"][..count]
+                .iter()
+                .map(|n| (*n).to_owned())
+        };
         let text = |count| holds_now(&names(count).collect::<Vec<_>>());
         assert_eq!(text(0), "The lock is free.");
         assert_eq!(text(1), "ann now holds the lock.");
@@ -372,8 +463,13 @@ mod tests {
 
     #[test]
     fn search_progress_names_the_searched_part() {
-        let progress =
-            |searched| search_progress(&SearchPage { searched, total: 9_000, ..SearchPage::default() });
+        let progress = |searched| {
+            search_progress(&SearchPage {
+                searched,
+                total: 9_000,
+                ..SearchPage::default()
+            })
+        };
         assert_eq!(progress(20), "No matches in 20 of 9\u{202f}000 znodes");
         assert_eq!(progress(9_000), "No matches in 9\u{202f}000 znodes");
     }

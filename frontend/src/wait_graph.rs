@@ -70,12 +70,21 @@ impl Diagram {
         for edge in &self.edges {
             outgoing.entry(&edge.from).or_default().push(edge);
         }
-        let position: HashMap<&Node, usize> =
-            self.nodes.iter().enumerate().map(|(index, key)| (key, index)).collect();
+        let position: HashMap<&Node, usize> = self
+            .nodes
+            .iter()
+            .enumerate()
+            .map(|(index, key)| (key, index))
+            .collect();
         for edges in outgoing.values_mut() {
             // Follow the deadlock before other waiters.
             edges.sort_by_key(|edge| {
-                (!self.deadlocked.contains(&edge.to), &edge.lock, position.get(&edge.to), *edge)
+                (
+                    !self.deadlocked.contains(&edge.to),
+                    &edge.lock,
+                    position.get(&edge.to),
+                    *edge,
+                )
             });
         }
         outgoing
@@ -84,7 +93,10 @@ impl Diagram {
     /// Nodes that wait for no visible node.
     fn roots(&self) -> Vec<&Node> {
         let waiting: BTreeSet<&Node> = self.edges.iter().map(|edge| &edge.to).collect();
-        self.nodes.iter().filter(|key| !waiting.contains(key)).collect()
+        self.nodes
+            .iter()
+            .filter(|key| !waiting.contains(key))
+            .collect()
     }
 }
 
@@ -102,7 +114,10 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
     use zooscope_protocol::view::WaitNode;
     use zooscope_protocol::{Timestamp, ZnodePath};
     let lock = |name: &str| ZnodePath::parse(&format!("/locks/{name}")).unwrap();
-    let mut sessions: Vec<i64> = edges.iter().flat_map(|(waiter, blocker, _)| [*blocker, *waiter]).collect();
+    let mut sessions: Vec<i64> = edges
+        .iter()
+        .flat_map(|(waiter, blocker, _)| [*blocker, *waiter])
+        .collect();
     sessions.sort_unstable();
     sessions.dedup();
     let node = |session: &i64| WaitNode {

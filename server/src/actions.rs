@@ -144,9 +144,15 @@ impl ActionContext {
             KeyStatus::Finished(result) => return Ok(self.with_final_outcome(*result).await),
         };
         let (action, lease) = self.reviewed_action(digest)?;
-        let mut result = self.execute_unredacted(&action, digest, request, &key).await;
+        let mut result = self
+            .execute_unredacted(&action, digest, request, &key)
+            .await;
         match &mut result {
-            Ok(ExecutionResult { refusal: Some(refusal), .. }) | Err(ExecuteError::Refused(refusal)) => {
+            Ok(ExecutionResult {
+                refusal: Some(refusal),
+                ..
+            })
+            | Err(ExecuteError::Refused(refusal)) => {
                 self.visible_revision().redact_refusal(&action, refusal);
             }
             Err(ExecuteError::PlanChanged(plan)) => self.redact_plan(plan),
@@ -164,12 +170,14 @@ impl ActionContext {
 
     async fn plan_unredacted(&self, action: &Action) -> Result<PlanBody, Refusal> {
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
-        self.record_if_denied(action, self.check_action(action)).await?;
+        self.record_if_denied(action, self.check_action(action))
+            .await?;
         self.refresh_watchers(action).await;
         let revision = self.live_revision(action).await?;
         let action = self.resolve_defaults(&revision, action)?;
         // Again, because the configuration may have added a path.
-        self.record_if_denied(&action, self.check_action(&action)).await?;
+        self.record_if_denied(&action, self.check_action(&action))
+            .await?;
         let plan = self.make_plan(&revision, &action).await?;
         self.add_pending(plan).await
     }
@@ -182,7 +190,8 @@ impl ActionContext {
         request: &ExecuteRequest,
         key: &str,
     ) -> Result<ExecutionResult, ExecuteError> {
-        self.record_if_denied(action, self.check_action(action)).await?;
+        self.record_if_denied(action, self.check_action(action))
+            .await?;
         let revision = self.live_revision(action).await?;
         let plan = self.make_plan(&revision, action).await?;
         if plan.digest != digest {
@@ -201,16 +210,35 @@ impl ActionContext {
 
     /// Lets the caller execute a plan, unless the policy forbids it.
     async fn add_pending(&self, plan: Plan) -> Result<PlanBody, Refusal> {
-        let requirements = self.record_if_denied(&plan.action, self.check_plan(&plan)).await?;
-        let key = (plan.digest.clone(), self.name().to_owned(), self.principal.subject.clone());
-        self.actions.pending_plans.lock().insert(key, plan.action.clone());
-        Ok(PlanBody { plan, requirements: requirements.into() })
+        let requirements = self
+            .record_if_denied(&plan.action, self.check_plan(&plan))
+            .await?;
+        let key = (
+            plan.digest.clone(),
+            self.name().to_owned(),
+            self.principal.subject.clone(),
+        );
+        self.actions
+            .pending_plans
+            .lock()
+            .insert(key, plan.action.clone());
+        Ok(PlanBody {
+            plan,
+            requirements: requirements.into(),
+        })
     }
 
     /// The action of a reviewed plan. The lease prevents concurrent executions.
-    fn reviewed_action(&self, digest: &str) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
+    fn reviewed_action(
+        &self,
+        digest: &str,
+    ) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
         let (actions, principal) = (&self.actions, &self.principal);
-        let key = (digest.to_owned(), self.name().to_owned(), principal.subject.clone());
+        let key = (
+            digest.to_owned(),
+            self.name().to_owned(),
+            principal.subject.clone(),
+        );
         if let Some(lease) = actions.pending_plans.lease(key) {
             return Ok((lease.value.clone(), Some(lease)));
         }
@@ -231,8 +259,16 @@ impl ActionContext {
     ) -> Result<(Permit, Option<String>), ExecuteError> {
         let (app, principal, cluster) = (&self.app, &self.principal, self.name());
         app.authorizer.check_safeguards(principal, plan, cluster)?;
-        let (reason, ticket) = (request.reason.trim(), request.ticket.as_deref().map(str::trim));
-        let approval = ApprovalRequest { cluster, plan, reason, ticket };
+        let (reason, ticket) = (
+            request.reason.trim(),
+            request.ticket.as_deref().map(str::trim),
+        );
+        let approval = ApprovalRequest {
+            cluster,
+            plan,
+            reason,
+            ticket,
+        };
         let lease = self.actions.approvals.lease_approval(principal, approval)?;
         let justification = Justification {
             reason,
@@ -240,16 +276,27 @@ impl ActionContext {
             confirmed: plan.confirm.accepts(&request.confirm),
             approved: lease.is_some(),
         };
-        let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
-        let permit = app.authorizer.authorize(principal, &permissions, &paths, cluster, &justification);
+        let (permissions, paths) = (
+            Permission::for_action(&plan.action),
+            permission::affected_paths(plan),
+        );
+        let permit =
+            app.authorizer
+                .authorize(principal, &permissions, &paths, cluster, &justification);
         match self.record_if_denied(&plan.action, permit).await {
             Ok(permit) => Ok((permit, lease.and_then(|lease| lease.consume().decided_by))),
             Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
                 let (body, is_new) = self.actions.approvals.request(principal, approval)?;
                 if is_new {
-                    let detail =
-                        format!("request approval of {} ({}): {reason}", plan.action.name(), plan.digest);
-                    let event = app.audit.record_event_intent(principal, "approval", detail).await?;
+                    let detail = format!(
+                        "request approval of {} ({}): {reason}",
+                        plan.action.name(),
+                        plan.digest
+                    );
+                    let event = app
+                        .audit
+                        .record_event_intent(principal, "approval", detail)
+                        .await?;
                     app.audit.record_event_outcome(event, None).await;
                 }
                 Err(ExecuteError::AwaitsApproval(Box::new(body)))
@@ -268,12 +315,18 @@ impl ActionContext {
         if self.app.authenticator.has_current_role(&self.principal) {
             return Ok(());
         }
-        Err(Refusal::new(RefusalCode::Forbidden, format!("{name} no longer has the role {role}")))
+        Err(Refusal::new(
+            RefusalCode::Forbidden,
+            format!("{name} no longer has the role {role}"),
+        ))
     }
 
     /// Checks the permission for the paths that an action names.
     fn check_action(&self, action: &Action) -> Result<(), Refusal> {
-        let (permissions, paths) = (Permission::for_action(action), permission::named_paths(action));
+        let (permissions, paths) = (
+            Permission::for_action(action),
+            permission::named_paths(action),
+        );
         let authorizer = &self.app.authorizer;
         if paths.is_empty() {
             return authorizer.check_anywhere(&self.principal, &permissions, self.name());
@@ -292,16 +345,26 @@ impl ActionContext {
 
     /// Checks the permission for all affected paths, and returns the requirements of the policy.
     fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
-        let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
+        let (permissions, paths) = (
+            Permission::for_action(&plan.action),
+            permission::affected_paths(plan),
+        );
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;
         authorizer.check_safeguards(&self.principal, plan, self.name())?;
         Ok(requirements)
     }
 
-    async fn record_if_denied<T>(&self, action: &Action, result: Result<T, Refusal>) -> Result<T, Refusal> {
+    async fn record_if_denied<T>(
+        &self,
+        action: &Action,
+        result: Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
         let (kind, path) = (action.name(), action.path());
-        self.app.audit.record_if_denied(&self.principal, kind, Some(self.name()), path, result).await
+        self.app
+            .audit
+            .record_if_denied(&self.principal, kind, Some(self.name()), path, result)
+            .await
     }
 
     /// Replaces an unknown outcome by the one that was determined later.
@@ -310,14 +373,28 @@ impl ActionContext {
             return result;
         }
         let action = self.app.audit.action(&result.audit_id).await.ok().flatten();
-        let last = action.and_then(|action| action.lines.into_iter().rfind(|entry| entry.outcome.is_some()));
+        let last = action.and_then(|action| {
+            action
+                .lines
+                .into_iter()
+                .rfind(|entry| entry.outcome.is_some())
+        });
         let Some(last) = last else { return result };
         match last.outcome.as_deref() {
-            Some("done") => ExecutionResult { outcome: Outcome::Done, ..result },
+            Some("done") => ExecutionResult {
+                outcome: Outcome::Done,
+                ..result
+            },
             Some("refused") => {
-                let mut refusal = Refusal::new(RefusalCode::Unreachable, last.detail.unwrap_or_default());
-                self.visible_revision().redact_text(None, &mut refusal.detail);
-                ExecutionResult { outcome: Outcome::Refused, refusal: Some(refusal), ..result }
+                let mut refusal =
+                    Refusal::new(RefusalCode::Unreachable, last.detail.unwrap_or_default());
+                self.visible_revision()
+                    .redact_text(None, &mut refusal.detail);
+                ExecutionResult {
+                    outcome: Outcome::Refused,
+                    refusal: Some(refusal),
+                    ..result
+                }
             }
             _ => result,
         }
@@ -346,15 +423,22 @@ fn check_live(revision: &Revision) -> Result<(), Refusal> {
         return Err(Refusal::new(RefusalCode::ReadOnly, detail));
     }
     if !revision.info.status.allows_actions() {
-        let detail = "the console is not up to date with the cluster; wait until its status is live again";
+        let detail =
+            "the console is not up to date with the cluster; wait until its status is live again";
         return Err(Refusal::new(RefusalCode::NotLive, detail));
     }
     Ok(())
 }
 
-fn check_confirmation(confirmation: &Confirmation, request: &ExecuteRequest) -> Result<(), Refusal> {
+fn check_confirmation(
+    confirmation: &Confirmation,
+    request: &ExecuteRequest,
+) -> Result<(), Refusal> {
     if !confirmation.accepts(&request.confirm) {
-        let detail = format!("`confirm` does not match {}; nothing was done", confirmation.what);
+        let detail = format!(
+            "`confirm` does not match {}; nothing was done",
+            confirmation.what
+        );
         return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
     }
     Ok(())
@@ -363,7 +447,10 @@ fn check_confirmation(confirmation: &Confirmation, request: &ExecuteRequest) -> 
 fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
     let reason = request.reason.trim().chars().count();
     if !(3..=500).contains(&reason) {
-        return Err(Refusal::new(RefusalCode::NoReason, "`reason` must have 3 to 500 characters"));
+        return Err(Refusal::new(
+            RefusalCode::NoReason,
+            "`reason` must have 3 to 500 characters",
+        ));
     }
     let key = &request.idempotency_key;
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');

@@ -16,7 +16,9 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath,
+};
 
 use crate::auth::Authorizer;
 use crate::metrics::Metrics;
@@ -119,13 +121,19 @@ impl Alerts {
             let mut outbox = Outbox::open(data_dir, receiver, queue);
             let (own, metrics, stop) = (receiver.clone(), metrics.clone(), stop.clone());
             tasks.spawn(async move {
-                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &metrics)).await;
+                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &metrics))
+                    .await;
                 outbox.save().await;
             });
             Ok((receiver.clone(), sender))
         };
         let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
-        Ok(Self { receivers, public_url, authorizer, metrics })
+        Ok(Self {
+            receivers,
+            public_url,
+            authorizer,
+            metrics,
+        })
     }
 
     pub fn has_receivers(&self) -> bool {
@@ -135,14 +143,30 @@ impl Alerts {
     /// Queues an alert for each receiver that needs it.
     pub fn send(&self, alert: &Alert<'_>) {
         let policy = self.authorizer.policy();
-        for (receiver, queue) in self.receivers.iter().filter(|(receiver, _)| receiver.needs(alert)) {
+        for (receiver, queue) in self
+            .receivers
+            .iter()
+            .filter(|(receiver, _)| receiver.needs(alert))
+        {
             let visibility = policy.visibility(receiver.role, alert.cluster);
-            let Some(finding) = visibility.redact_finding(alert.finding.clone()) else { continue };
-            let body = receiver.format.body(&Alert { finding: &finding, ..*alert }, &self.public_url);
+            let Some(finding) = visibility.redact_finding(alert.finding.clone()) else {
+                continue;
+            };
+            let body = receiver.format.body(
+                &Alert {
+                    finding: &finding,
+                    ..*alert
+                },
+                &self.public_url,
+            );
             if queue.try_send(body).is_err() {
                 self.metrics.alerts_failed.inc();
                 let (host, incident) = (&receiver.host, alert.incident);
-                tracing::error!(host, incident, "an alert was dropped, because too many are waiting");
+                tracing::error!(
+                    host,
+                    incident,
+                    "an alert was dropped, because too many are waiting"
+                );
             }
         }
     }
@@ -153,18 +177,38 @@ pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> 
     let sentence = "This is a test. Nothing is wrong.".to_owned();
     let finding = Finding::new("test", Severity::Info, subject, sentence, Vec::new());
     let (since, finding) = (clock::now(), &finding);
-    let alert = Alert { cluster, incident: 0, finding, since, until: None, at: None, announced: None };
+    let alert = Alert {
+        cluster,
+        incident: 0,
+        finding,
+        since,
+        until: None,
+        at: None,
+        announced: None,
+    };
     let body = receiver.format.body(&alert, public_url);
-    receiver.post(&http_client::new()?, &body).await.map_err(|error| error_chain(&error))
+    receiver
+        .post(&http_client::new()?, &body)
+        .await
+        .map_err(|error| error_chain(&error))
 }
 
 /// Sends the alerts in their order. Retries while the receiver is down.
-async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Outbox, metrics: &Metrics) {
+async fn deliver(
+    receiver: &Receiver,
+    client: &reqwest::Client,
+    outbox: &mut Outbox,
+    metrics: &Metrics,
+) {
     let host = &receiver.host;
     let mut delay = MIN_RETRY_DELAY;
     while let Some(body) = outbox.oldest().await {
         let result = outbox.save_during(receiver.post(client, &body)).await;
-        let count = if result.is_ok() { &metrics.alerts_delivered } else { &metrics.alerts_failed };
+        let count = if result.is_ok() {
+            &metrics.alerts_delivered
+        } else {
+            &metrics.alerts_failed
+        };
         count.inc();
         match result {
             Ok(()) => {}
@@ -177,7 +221,11 @@ async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Out
                 delay = (delay * 2).min(MAX_RETRY_DELAY);
                 continue;
             }
-            Err(error) => tracing::error!(host, error = error_chain(&error), "a receiver refused an alert"),
+            Err(error) => tracing::error!(
+                host,
+                error = error_chain(&error),
+                "a receiver refused an alert"
+            ),
         }
         delay = MIN_RETRY_DELAY;
         outbox.pending.pop_front();
@@ -196,12 +244,30 @@ struct Outbox {
 impl Outbox {
     fn open(data_dir: &Path, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
         // After a change of the configuration, saved alerts must not reach another receiver.
-        let Receiver { url, format, codes, min_severity, path, role, .. } = receiver;
+        let Receiver {
+            url,
+            format,
+            codes,
+            min_severity,
+            path,
+            role,
+            ..
+        } = receiver;
         let path = path.as_ref().map(ToString::to_string);
-        let identity = serde_json::json!([url.expose(), format, codes, min_severity, path, role]).to_string();
-        let file = data_dir.join(format!("alerts-{}.json", hex::encode(&sha256(identity.as_bytes())[..8])));
-        let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
-        Self { file, pending: saved.unwrap_or_default(), incoming }
+        let identity =
+            serde_json::json!([url.expose(), format, codes, min_severity, path, role]).to_string();
+        let file = data_dir.join(format!(
+            "alerts-{}.json",
+            hex::encode(&sha256(identity.as_bytes())[..8])
+        ));
+        let saved = std::fs::read(&file)
+            .ok()
+            .and_then(|json| serde_json::from_slice(&json).ok());
+        Self {
+            file,
+            pending: saved.unwrap_or_default(),
+            incoming,
+        }
     }
 
     /// Waits for an alert.
@@ -227,11 +293,19 @@ impl Outbox {
 
     async fn save(&mut self) {
         let room = QUEUE_LENGTH.saturating_sub(self.pending.len());
-        self.pending.extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
-        let (file, json) = (self.file.clone(), serde_json::to_vec(&self.pending).unwrap_or_default());
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json)).await
+        self.pending
+            .extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
+        let (file, json) = (
+            self.file.clone(),
+            serde_json::to_vec(&self.pending).unwrap_or_default(),
+        );
+        if let Ok(Err(error)) =
+            tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json)).await
         {
-            tracing::warn!(error = error_chain(&error), "cannot save the undelivered alerts");
+            tracing::warn!(
+                error = error_chain(&error),
+                "cannot save the undelivered alerts"
+            );
         }
     }
 }
@@ -239,7 +313,9 @@ impl Outbox {
 impl Receiver {
     /// A receiver gets an alert when an incident is severe enough, and one when it is resolved.
     fn needs(&self, alert: &Alert<'_>) -> bool {
-        let was_alerted = alert.announced.is_some_and(|severity| self.matches(alert.finding, severity));
+        let was_alerted = alert
+            .announced
+            .is_some_and(|severity| self.matches(alert.finding, severity));
         if alert.until.is_some() {
             was_alerted
         } else {
@@ -251,17 +327,28 @@ impl Receiver {
         let mut paths = finding.about.path().into_iter().chain(&finding.members);
         severity >= self.min_severity
             && (self.codes.is_empty() || self.codes.contains(&finding.code))
-            && self.path.as_ref().is_none_or(|pattern| paths.any(|path| pattern.matches(path)))
+            && self
+                .path
+                .as_ref()
+                .is_none_or(|pattern| paths.any(|path| pattern.matches(path)))
     }
 
     async fn post(&self, client: &reqwest::Client, body: &str) -> Result<(), SendError> {
-        let mut request = client.post(self.url.expose()).header(CONTENT_TYPE, "application/json");
+        let mut request = client
+            .post(self.url.expose())
+            .header(CONTENT_TYPE, "application/json");
         if let Some(secret) = &self.signing_secret {
             request = request.header(SIGNATURE_HEADER, signature(secret, body));
         }
         let response = request.body(body.to_owned()).send().await;
-        let status = response.map_err(|error| SendError::Request(error.without_url()))?.status();
-        if status.is_success() { Ok(()) } else { Err(SendError::Status(status)) }
+        let status = response
+            .map_err(|error| SendError::Request(error.without_url()))?
+            .status();
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(SendError::Status(status))
+        }
     }
 }
 
@@ -276,7 +363,10 @@ impl SendError {
         match self {
             Self::Request(error) => !error.is_builder(),
             Self::Status(status) => {
-                let is_busy = matches!(*status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
+                let is_busy = matches!(
+                    *status,
+                    StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+                );
                 status.is_server_error() || is_busy
             }
         }
@@ -286,11 +376,24 @@ impl SendError {
 impl Format {
     fn body(self, alert: &Alert<'_>, public_url: &str) -> String {
         let url = &link(alert, public_url);
-        let Alert { cluster, incident, finding, since, until, .. } = *alert;
+        let Alert {
+            cluster,
+            incident,
+            finding,
+            since,
+            until,
+            ..
+        } = *alert;
         let body = match self {
-            Self::Slack => serde_json::to_string(&serde_json::json!({ "text": slack_text(alert, url) })),
+            Self::Slack => {
+                serde_json::to_string(&serde_json::json!({ "text": slack_text(alert, url) }))
+            }
             Self::Json => serde_json::to_string(&Message {
-                event: if until.is_some() { "resolved" } else { "opened" },
+                event: if until.is_some() {
+                    "resolved"
+                } else {
+                    "opened"
+                },
                 cluster,
                 incident,
                 code: &finding.code,
@@ -326,17 +429,32 @@ fn slack_text(alert: &Alert<'_>, url: &str) -> String {
     // Otherwise the name of a client could mention a whole channel.
     let escape = |text: &str| {
         let text = escape_invisible(text);
-        text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+        text.replace('&', "&amp;")
+            .replace('<', "&lt;")
+            .replace('>', "&gt;")
     };
-    let Finding { code, severity, about, sentence, .. } = alert.finding;
+    let Finding {
+        code,
+        severity,
+        about,
+        sentence,
+        ..
+    } = alert.finding;
     let state = match (alert.until, severity) {
         (Some(_), _) => ":large_green_circle: *Resolved",
         (None, Severity::Critical) => ":red_circle: *Critical",
         (None, Severity::Warn) => ":large_orange_circle: *Warning",
         (None, Severity::Info) => ":large_blue_circle: *Info",
     };
-    let title = escape(&format!("{}, {about} ({})", code.replace('_', " "), alert.cluster));
-    format!("{state}: {title}*\n{}\n<{url}|Open in Zooscope>", escape(sentence))
+    let title = escape(&format!(
+        "{}, {about} ({})",
+        code.replace('_', " "),
+        alert.cluster
+    ));
+    format!(
+        "{state}: {title}*\n{}\n<{url}|Open in Zooscope>",
+        escape(sentence)
+    )
 }
 
 #[cfg(test)]
@@ -358,18 +476,35 @@ mod tests {
 
     fn finding(severity: Severity) -> Finding {
         let subject = FindingSubject::Lock(ZnodePath::parse("/locks/a&b").unwrap());
-        Finding::new("waiting_long", severity, subject, "<!channel> waits".to_owned(), Vec::new())
+        Finding::new(
+            "waiting_long",
+            severity,
+            subject,
+            "<!channel> waits".to_owned(),
+            Vec::new(),
+        )
     }
 
     fn alert(finding: &Finding, announced: Option<Severity>, is_open: bool) -> Alert<'_> {
         let until = (!is_open).then_some(Timestamp(5_000));
-        Alert { cluster: "prod", incident: 7, finding, since: Timestamp(1_000), until, at: until, announced }
+        Alert {
+            cluster: "prod",
+            incident: 7,
+            finding,
+            since: Timestamp(1_000),
+            until,
+            at: until,
+            announced,
+        }
     }
 
     #[test]
     fn receiver_gets_one_alert_when_severe_enough() {
         use Severity::{Critical, Warn};
-        let pager = Receiver { min_severity: Critical, ..receiver() };
+        let pager = Receiver {
+            min_severity: Critical,
+            ..receiver()
+        };
         for (severity, announced, is_open, to_default, to_pager) in [
             (Warn, None, true, true, false),
             (Critical, Some(Warn), true, false, true),
@@ -396,8 +531,16 @@ mod tests {
             (vec!["deadlock"], None, false),
         ] {
             let codes = codes.into_iter().map(str::to_owned).collect();
-            let receiver = Receiver { codes, path, ..receiver() };
-            assert_eq!(receiver.needs(&alert(&finding, None, true)), expected, "{receiver:?}");
+            let receiver = Receiver {
+                codes,
+                path,
+                ..receiver()
+            };
+            assert_eq!(
+                receiver.needs(&alert(&finding, None, true)),
+                expected,
+                "{receiver:?}"
+            );
         }
     }
 
@@ -406,7 +549,10 @@ mod tests {
         let finding = finding(Severity::Critical);
         let body = Format::Slack.body(&alert(&finding, None, false), "https://zk.example");
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
-        assert!(text.contains("waiting long, /locks/a&amp;b (prod)"), "{text}");
+        assert!(
+            text.contains("waiting long, /locks/a&amp;b (prod)"),
+            "{text}"
+        );
         assert!(!text.contains("<!channel>"), "{text}");
         let url = "<https://zk.example/c/prod/lock?path=%2Flocks%2Fa%26b&at=1970-01-01T00%3A00%3A05.000Z|";
         assert!(text.contains(url), "{text}");
@@ -415,7 +561,13 @@ mod tests {
     #[test]
     fn signature_is_hmac_sha256() {
         // RFC 4231, test case 2.
-        let signature = signature(&Secret::new("Jefe".to_owned()), "what do ya want for nothing?");
-        assert_eq!(signature, "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
+        let signature = signature(
+            &Secret::new("Jefe".to_owned()),
+            "what do ya want for nothing?",
+        );
+        assert_eq!(
+            signature,
+            "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
+        );
     }
 }

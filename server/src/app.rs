@@ -10,8 +10,8 @@ use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat, Timestamp,
-    View, ZnodePath,
+    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat,
+    Timestamp, View, ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -53,16 +53,24 @@ pub struct AppState {
 
 impl AppState {
     pub fn cluster(&self, name: &str) -> Option<&MirroredCluster> {
-        self.clusters.iter().find(|cluster| cluster.config.name == name)
+        self.clusters
+            .iter()
+            .find(|cluster| cluster.config.name == name)
     }
 
     pub fn visible(&self, cluster: &MirroredCluster, principal: &Principal) -> VisibleCluster {
         let visibility = self.authorizer.visibility(principal, &cluster.config.name);
-        VisibleCluster { cluster: cluster.clone(), visibility, role: principal.role }
+        VisibleCluster {
+            cluster: cluster.clone(),
+            visibility,
+            role: principal.role,
+        }
     }
 
     pub fn visible_clusters(&self, principal: &Principal) -> impl Iterator<Item = VisibleCluster> {
-        self.clusters.iter().map(move |cluster| self.visible(cluster, principal))
+        self.clusters
+            .iter()
+            .map(move |cluster| self.visible(cluster, principal))
     }
 
     /// Authorizes a change of the console itself, and records a denial in the audit log.
@@ -73,14 +81,23 @@ impl AppState {
         kind: &'static str,
     ) -> Result<(), Refusal> {
         let checked = self.authorizer.check_at(principal, permission, None, "*");
-        self.audit.record_if_denied(principal, kind, None, None, checked).await
+        self.audit
+            .record_if_denied(principal, kind, None, None, checked)
+            .await
     }
 
     /// Frees unused restricted revisions once a minute.
     pub async fn drop_unused_revisions(self: Arc<Self>) {
         let mut minutes = tokio::time::interval(Duration::from_secs(60));
-        while self.stop.run_until_cancelled(minutes.tick()).await.is_some() {
-            self.clusters.iter().for_each(|cluster| cluster.visible.drop_unused());
+        while self
+            .stop
+            .run_until_cancelled(minutes.tick())
+            .await
+            .is_some()
+        {
+            self.clusters
+                .iter()
+                .for_each(|cluster| cluster.visible.drop_unused());
         }
     }
 }
@@ -122,7 +139,14 @@ impl MirroredCluster {
         recorder: Arc<Recorder>,
         monitor: Arc<Monitor>,
     ) -> Self {
-        Self { config, session_info, mirror, recorder, monitor, visible: Arc::default() }
+        Self {
+            config,
+            session_info,
+            mirror,
+            recorder,
+            monitor,
+            visible: Arc::default(),
+        }
     }
 
     /// Stops the alerts of an incident until a time; `None` allows them again.
@@ -162,7 +186,9 @@ impl MirroredCluster {
             };
             report.at >= oldest && watches.is_some_and(|at| at >= oldest)
         };
-        self.mirror.wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh).await;
+        self.mirror
+            .wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh)
+            .await;
     }
 }
 
@@ -178,12 +204,19 @@ impl ClusterContext {
 
 impl VisibleCluster {
     pub fn revision(&self) -> Arc<VisibleRevision> {
-        self.cluster.visible.get(self.cluster.mirror.current(), &self.visibility)
+        self.cluster
+            .visible
+            .get(self.cluster.mirror.current(), &self.visibility)
     }
 
     /// The revision at a time in the past, or the newest one.
-    pub async fn revision_at(&self, at: Option<Timestamp>) -> Result<Arc<VisibleRevision>, Refusal> {
-        let Some(at) = at else { return Ok(self.revision()) };
+    pub async fn revision_at(
+        &self,
+        at: Option<Timestamp>,
+    ) -> Result<Arc<VisibleRevision>, Refusal> {
+        let Some(at) = at else {
+            return Ok(self.revision());
+        };
         let newest = self.cluster.mirror.current();
         let revision = self.cluster.recorder.revision_at(at, &newest).await?;
         Ok(VisibleRevisions::default().get(revision, &self.visibility))
@@ -201,7 +234,10 @@ impl VisibleCluster {
 
     /// Why the console shows no lock or queue at a path. `what` is `lock` or `queue`.
     pub fn explain_missing(&self, what: &str, path: &ZnodePath) -> String {
-        let is_unreadable = self.revision().record(path).is_some_and(|record| !record.readable);
+        let is_unreadable = self
+            .revision()
+            .record(path)
+            .is_some_and(|record| !record.readable);
         if is_unreadable && self.visibility.can_see_data(path) {
             format!(
                 "the console has no READ permission for `{path}`, so it cannot see whether it is a {what}"
@@ -224,7 +260,10 @@ impl VisibleCluster {
     ) -> Result<Option<Timestamp>, Refusal> {
         let visibility = self.visibility.clone();
         let is_visible = move |path: &ZnodePath| visibility.can_see(path);
-        self.cluster.recorder.nearest_change(from, direction, lock, is_visible).await
+        self.cluster
+            .recorder
+            .nearest_change(from, direction, lock, is_visible)
+            .await
     }
 
     /// The holders and waiters of a lock in a time range.
@@ -242,20 +281,31 @@ impl VisibleCluster {
         if !self.visibility.can_see(lock) {
             return Err(no_lock());
         }
-        let records = self.cluster.recorder.lock_records(lock.clone(), from, to).await?;
+        let records = self
+            .cluster
+            .recorder
+            .lock_records(lock.clone(), from, to)
+            .await?;
         let (path, visibility) = (lock.clone(), self.visibility.clone());
         let timeline = tokio::task::spawn_blocking(move || {
-            let revision = VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
+            let revision =
+                VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
             revision.lock(&path, 0)?;
             Some(records.timeline(limit, |member| revision.lock_member(&path, member)))
         });
         let timeline = timeline.await.map_err(|error| {
             tracing::error!(%error, "cannot build the timeline of a lock");
-            Refusal::new(RefusalCode::Internal, "an internal error; see the server's log")
+            Refusal::new(
+                RefusalCode::Internal,
+                "an internal error; see the server's log",
+            )
         })?;
         let timeline = timeline.ok_or_else(no_lock)?;
         let long_wait_ms = self.cluster.mirror.current().thresholds.waiting.warn * 1_000;
-        Ok(LockTimeline { long_wait_ms: Some(long_wait_ms), ..timeline })
+        Ok(LockTimeline {
+            long_wait_ms: Some(long_wait_ms),
+            ..timeline
+        })
     }
 
     /// Like [`Self::revision_at`], but waits briefly for the session details that a view of the present needs.
@@ -282,7 +332,10 @@ impl VisibleCluster {
     /// Up to `limit` events after number `after` at or below a path, the oldest first.
     pub fn events_after(&self, after: u64, path: Option<&ZnodePath>, limit: usize) -> JournalPage {
         let is_visible = |event: &Event| self.visibility.can_see_event(event);
-        self.cluster.mirror.journal().page(after, path, limit, is_visible)
+        self.cluster
+            .mirror
+            .journal()
+            .page(after, path, limit, is_visible)
     }
 
     /// The earlier values of a znode, the newest first. If it was deleted, they start with its last value. Empty if the caller may not
@@ -302,20 +355,30 @@ impl VisibleCluster {
     /// The newest events at or below a path.
     pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
         let is_visible = |event: &Event| self.visibility.can_see_event(event);
-        self.cluster.mirror.journal().latest(path, limit, is_visible)
+        self.cluster
+            .mirror
+            .journal()
+            .latest(path, limit, is_visible)
     }
 
     /// How long clients were blocked, without hidden locks. Blocks.
     pub fn contention(&self, query: &ContentionQuery) -> rusqlite::Result<ContentionMap> {
-        let mut map = self.cluster.monitor.contention(query, |path| self.visibility.can_see(path))?;
-        map.gaps.extend(self.cluster.recorder.gaps(map.from, map.to));
+        let mut map = self
+            .cluster
+            .monitor
+            .contention(query, |path| self.visibility.can_see(path))?;
+        map.gaps
+            .extend(self.cluster.recorder.gaps(map.from, map.to));
         Ok(map)
     }
 
     /// The incidents, the newest first.
     pub fn incidents(&self) -> Vec<IncidentRecord> {
         let incidents = self.cluster.monitor.incidents();
-        incidents.iter().filter_map(|record| record.redacted(&self.visibility)).collect()
+        incidents
+            .iter()
+            .filter_map(|record| record.redacted(&self.visibility))
+            .collect()
     }
 
     /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.
@@ -343,15 +406,27 @@ impl VisibleCluster {
         if !self.visibility.can_see_data(path) {
             return Err(zookeeper::Error::NoAuth);
         }
-        self.cluster.mirror.reader().ok_or(zookeeper::Error::NotConnected)?.data(path).await
+        self.cluster
+            .mirror
+            .reader()
+            .ok_or(zookeeper::Error::NotConnected)?
+            .data(path)
+            .await
     }
 
     /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].
-    pub async fn read_acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), zookeeper::Error> {
+    pub async fn read_acl(
+        &self,
+        path: &ZnodePath,
+    ) -> Result<(Vec<AclEntry>, Stat), zookeeper::Error> {
         if !self.visibility.can_see(path) {
             return Err(zookeeper::Error::NoNode);
         }
-        let reader = self.cluster.mirror.reader().ok_or(zookeeper::Error::NotConnected)?;
+        let reader = self
+            .cluster
+            .mirror
+            .reader()
+            .ok_or(zookeeper::Error::NotConnected)?;
         let (mut acl, stat) = reader.acl(path).await?;
         redact_acl(&mut acl, self.role);
         Ok((acl, stat))

@@ -48,7 +48,11 @@ pub enum AuditError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error("cannot {operation} `{path}`")]
-    Database { path: PathBuf, operation: &'static str, source: rusqlite::Error },
+    Database {
+        path: PathBuf,
+        operation: &'static str,
+        source: rusqlite::Error,
+    },
     #[error(
         "`{path}` has schema version {version}: it was written by a newer version of Zooscope, so start that one"
     )]
@@ -71,7 +75,8 @@ impl From<AuditError> for Refusal {
 }
 
 /// The detail of an intent whose transaction has no commit marker. Recovery looks for this text, so it must not change.
-pub const NO_MARKER_DETAIL: &str = "without a marker: the console may not write below /zooscope/ops";
+pub const NO_MARKER_DETAIL: &str =
+    "without a marker: the console may not write below /zooscope/ops";
 
 /// The `detail` that identifies the intents of a bulk job.
 pub fn job_detail(job: &str) -> String {
@@ -80,7 +85,11 @@ pub fn job_detail(job: &str) -> String {
 
 /// A summary with user, action, outcome and reason.
 pub fn describe_action(entry: &AuditEntry, outcome: &str) -> String {
-    let reason = entry.reason.as_deref().or(entry.detail.as_deref()).unwrap_or_default();
+    let reason = entry
+        .reason
+        .as_deref()
+        .or(entry.detail.as_deref())
+        .unwrap_or_default();
     format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)
 }
 
@@ -105,7 +114,12 @@ impl AuditLog {
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
         // Plans can always be serialised.
         let plan = serde_json::to_value(redact_plan(plan.clone(), &self.config)).ok();
-        let entry = AuditEntry { at: clock::now(), phase: AuditPhase::Intent, plan, ..action.clone() };
+        let entry = AuditEntry {
+            at: clock::now(),
+            phase: AuditPhase::Intent,
+            plan,
+            ..action.clone()
+        };
         self.append(entry).await
     }
 
@@ -115,7 +129,8 @@ impl AuditLog {
         audit_id: &str,
         snapshots: Vec<ZnodeSnapshot>,
     ) -> Result<(), AuditError> {
-        let is_too_large = |snapshot: &&ZnodeSnapshot| snapshot.data.len() > ZnodeSnapshot::MAX_DATA_BYTES;
+        let is_too_large =
+            |snapshot: &&ZnodeSnapshot| snapshot.data.len() > ZnodeSnapshot::MAX_DATA_BYTES;
         if let Some(snapshot) = snapshots.iter().find(is_too_large) {
             return Err(AuditError::TooLarge(snapshot.path.clone()));
         }
@@ -123,8 +138,12 @@ impl AuditLog {
             [snapshot] => format!("`{}` was saved", snapshot.path),
             snapshots => format!("{} znodes were saved", snapshots.len()),
         };
-        let entry =
-            |intent| AuditEntry { phase: AuditPhase::Snapshot, plan: None, detail: Some(detail), ..intent };
+        let entry = |intent| AuditEntry {
+            phase: AuditPhase::Snapshot,
+            plan: None,
+            detail: Some(detail),
+            ..intent
+        };
         self.append_to_action(audit_id, entry, snapshots).await
     }
 
@@ -145,7 +164,10 @@ impl AuditLog {
 
     /// Records that the transaction of an action has no commit marker, before it is sent.
     pub async fn record_missing_marker(&self, audit_id: &str) -> Result<(), AuditError> {
-        let entry = |intent| AuditEntry { detail: Some(NO_MARKER_DETAIL.to_owned()), ..intent };
+        let entry = |intent| AuditEntry {
+            detail: Some(NO_MARKER_DETAIL.to_owned()),
+            ..intent
+        };
         self.append_to_action(audit_id, entry, Vec::new()).await
     }
 
@@ -158,8 +180,16 @@ impl AuditLog {
     ) -> Result<(), AuditError> {
         let audit_id = audit_id.to_owned();
         let append = move |store: &Store| {
-            let intent = store.newest_intent(&audit_id)?.ok_or(AuditError::NoIntent(audit_id))?;
-            store.append(AuditEntry { at: clock::now(), ..entry(intent) }, &snapshots)
+            let intent = store
+                .newest_intent(&audit_id)?
+                .ok_or(AuditError::NoIntent(audit_id))?;
+            store.append(
+                AuditEntry {
+                    at: clock::now(),
+                    ..entry(intent)
+                },
+                &snapshots,
+            )
         };
         self.run_blocking(append).await
     }
@@ -190,8 +220,12 @@ impl AuditLog {
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
                        AND phase = 'outcome' AND outcome <> 'unknown') ORDER BY seq";
         // An action that was tried several times has several intents.
-        let newest: BTreeMap<_, _> =
-            self.query(sql, ()).await?.into_iter().map(|entry| (entry.audit_id.clone(), entry)).collect();
+        let newest: BTreeMap<_, _> = self
+            .query(sql, ())
+            .await?
+            .into_iter()
+            .map(|entry| (entry.audit_id.clone(), entry))
+            .collect();
         Ok(newest.into_values().collect())
     }
 }
@@ -205,7 +239,10 @@ impl AuditLog {
         kind: &str,
         detail: String,
     ) -> Result<AuditEntry, Refusal> {
-        let event = AuditEntry { detail: Some(detail), ..new_event(author, kind, None, None) };
+        let event = AuditEntry {
+            detail: Some(detail),
+            ..new_event(author, kind, None, None)
+        };
         self.append(event.clone()).await?;
         Ok(event)
     }
@@ -219,7 +256,8 @@ impl AuditLog {
 
     /// Records a completed event.
     pub async fn record_event(&self, author: impl Into<Author>, kind: &str, detail: String) {
-        self.finish_event(&new_event(author, kind, None, None), "done", Some(detail)).await;
+        self.finish_event(&new_event(author, kind, None, None), "done", Some(detail))
+            .await;
     }
 
     /// Errors are only logged, because the event cannot be undone.
@@ -239,7 +277,9 @@ impl AuditLog {
         detail: String,
     ) -> Result<(), Refusal> {
         let event = new_event(principal, kind, Some(cluster), path);
-        Ok(self.record_outcome(&event, "done", Some(detail), None).await?)
+        Ok(self
+            .record_outcome(&event, "done", Some(detail), None)
+            .await?)
     }
 
     /// Above a limit, denials are only counted.
@@ -252,7 +292,9 @@ impl AuditLog {
         reason: String,
     ) {
         let event = new_event(author, kind, cluster, path);
-        let Some(suppressed) = self.denial_limit.lock().admit(event.at) else { return };
+        let Some(suppressed) = self.denial_limit.lock().admit(event.at) else {
+            return;
+        };
         let detail = match suppressed {
             0 => reason,
             suppressed => format!("{reason}; {suppressed} earlier denials were not recorded"),
@@ -269,8 +311,13 @@ impl AuditLog {
         path: Option<&ZnodePath>,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        if let Err(Refusal { code: RefusalCode::Forbidden, detail }) = &result {
-            self.record_denial(principal, kind, cluster, path, detail.clone()).await;
+        if let Err(Refusal {
+            code: RefusalCode::Forbidden,
+            detail,
+        }) = &result
+        {
+            self.record_denial(principal, kind, cluster, path, detail.clone())
+                .await;
         }
         result
     }
@@ -281,9 +328,11 @@ impl AuditLog {
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq) ORDER BY seq";
         for event in self.query(sql, ()).await? {
             let detail = event.detail.as_deref().unwrap_or_default();
-            let detail =
-                format!("the server stopped during this change; check whether it was made: {detail}");
-            self.record_outcome(&event, "unknown", Some(detail), None).await?;
+            let detail = format!(
+                "the server stopped during this change; check whether it was made: {detail}"
+            );
+            self.record_outcome(&event, "unknown", Some(detail), None)
+                .await?;
         }
         Ok(())
     }
@@ -294,7 +343,12 @@ impl AuditLog {
     /// A page of the entries that match a filter, newest first.
     pub async fn page(&self, filter: Filter, limit: usize) -> Result<AuditPage, AuditError> {
         let (condition, mut values) = filter.to_sql();
-        values.push(i64::try_from(limit).unwrap_or(i64::MAX - 1).saturating_add(1).into());
+        values.push(
+            i64::try_from(limit)
+                .unwrap_or(i64::MAX - 1)
+                .saturating_add(1)
+                .into(),
+        );
         let sql = format!("SELECT * FROM log WHERE {condition} ORDER BY seq DESC LIMIT ?");
         let mut items = self.query(&sql, rusqlite::params_from_iter(values)).await?;
         let has_more = items.len() > limit;
@@ -304,15 +358,23 @@ impl AuditLog {
     }
 
     pub async fn action(&self, audit_id: &str) -> Result<Option<AuditAction>, AuditError> {
-        let sql = format!("SELECT * FROM log WHERE audit_id = ? ORDER BY seq LIMIT {MAX_ENTRIES_PER_ACTION}");
+        let sql = format!(
+            "SELECT * FROM log WHERE audit_id = ? ORDER BY seq LIMIT {MAX_ENTRIES_PER_ACTION}"
+        );
         let lines = self.query(&sql, [audit_id.to_owned()]).await?;
         if lines.is_empty() {
             return Ok(None);
         }
         let snapshots = self.snapshots(audit_id).await?;
-        let snapshots =
-            snapshots.into_iter().map(|snapshot| redact_snapshot(snapshot, &self.config)).collect();
-        Ok(Some(AuditAction { audit_id: audit_id.to_owned(), lines, snapshots }))
+        let snapshots = snapshots
+            .into_iter()
+            .map(|snapshot| redact_snapshot(snapshot, &self.config))
+            .collect();
+        Ok(Some(AuditAction {
+            audit_id: audit_id.to_owned(),
+            lines,
+            snapshots,
+        }))
     }
 
     /// The outcomes of all transactions of a bulk job that changed znodes and saved them first, the newest first.
@@ -327,7 +389,9 @@ impl AuditLog {
     /// The znodes that an action saved, with all of their data.
     pub async fn snapshots(&self, audit_id: &str) -> Result<Vec<ZnodeSnapshot>, AuditError> {
         let audit_id = audit_id.to_owned();
-        self.store.read(move |connection| store::load_snapshots(connection, &audit_id)).await
+        self.store
+            .read(move |connection| store::load_snapshots(connection, &audit_id))
+            .await
     }
 
     /// Archives old entries immediately and then once a day, until the server stops.
@@ -335,8 +399,13 @@ impl AuditLog {
         loop {
             let keep_ms = (DAY * self.config.keep_days).as_millis() as i64;
             let oldest = Timestamp(retention.now().0 - keep_ms);
-            match self.run_blocking(move |store| archive::archive(store, oldest)).await {
-                Ok(Some(path)) => tracing::info!(path = %path.display(), "archived old audit entries"),
+            match self
+                .run_blocking(move |store| archive::archive(store, oldest))
+                .await
+            {
+                Ok(Some(path)) => {
+                    tracing::info!(path = %path.display(), "archived old audit entries")
+                }
                 Ok(None) => {}
                 Err(error) => {
                     tracing::error!(error = %error_chain(&error), "cannot archive old audit entries");
@@ -356,12 +425,18 @@ impl AuditLog {
     ) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = sql.to_owned();
         self.store
-            .read(move |reader| reader.prepare(&sql)?.query_map(params, entry_from_row)?.collect())
+            .read(move |reader| {
+                reader
+                    .prepare(&sql)?
+                    .query_map(params, entry_from_row)?
+                    .collect()
+            })
             .await
     }
 
     async fn append(&self, entry: AuditEntry) -> Result<(), AuditError> {
-        self.run_blocking(move |store| store.append(entry, &[])).await
+        self.run_blocking(move |store| store.append(entry, &[]))
+            .await
     }
 
     async fn run_blocking<T: Send + 'static>(
@@ -369,7 +444,9 @@ impl AuditLog {
         work: impl FnOnce(&Store) -> Result<T, AuditError> + Send + 'static,
     ) -> Result<T, AuditError> {
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || work(&store)).await.unwrap_or(Err(AuditError::Stopped))
+        tokio::task::spawn_blocking(move || work(&store))
+            .await
+            .unwrap_or(Err(AuditError::Stopped))
     }
 }
 

@@ -54,7 +54,13 @@ pub type SessionKey = [u8; 32];
 impl Principal {
     /// The caller while authentication is off, which is only possible on loopback.
     pub fn loopback(address: IpAddr, role: Role) -> Self {
-        Self::new(AuthMode::None, "loopback".to_owned(), "loopback", role, address)
+        Self::new(
+            AuthMode::None,
+            "loopback".to_owned(),
+            "loopback",
+            role,
+            address,
+        )
     }
 
     /// A caller without a session, who is not an approver.
@@ -99,11 +105,18 @@ pub(crate) mod tests {
 
     /// A user who has just signed in.
     pub(crate) fn principal(subject: &str, role: Role) -> Principal {
-        let principal = Principal::new(AuthMode::None, subject.to_owned(), subject, role, LOCALHOST);
-        Principal { authenticated_at: Some(Instant::now()), ..principal }
+        let principal =
+            Principal::new(AuthMode::None, subject.to_owned(), subject, role, LOCALHOST);
+        Principal {
+            authenticated_at: Some(Instant::now()),
+            ..principal
+        }
     }
 
     pub(super) fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
-        pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+        pairs
+            .iter()
+            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+            .collect()
     }
 }

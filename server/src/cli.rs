@@ -123,11 +123,17 @@ pub(crate) struct Failure {
 
 impl Failure {
     pub(crate) fn runtime(message: impl Into<String>) -> Self {
-        Self { exit_code: 1, message: message.into() }
+        Self {
+            exit_code: 1,
+            message: message.into(),
+        }
     }
 
     pub(crate) fn usage(message: impl Into<String>) -> Self {
-        Self { exit_code: 2, message: message.into() }
+        Self {
+            exit_code: 2,
+            message: message.into(),
+        }
     }
 }
 
@@ -152,13 +158,17 @@ impl From<anyhow::Error> for Failure {
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     let view = match command {
         Command::View(view) => view,
-        Command::Release { path, session, flags } => return actions::release(&path, session, &flags).await,
+        Command::Release {
+            path,
+            session,
+            flags,
+        } => return actions::release(&path, session, &flags).await,
         Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
     };
     let (flags, is_past) = match &view {
-        ViewCommand::Locks(flags) | ViewCommand::Queues(flags) | ViewCommand::Findings { flags, .. } => {
-            (flags, false)
-        }
+        ViewCommand::Locks(flags)
+        | ViewCommand::Queues(flags)
+        | ViewCommand::Findings { flags, .. } => (flags, false),
         ViewCommand::Tree { root: znode, .. } | ViewCommand::Get(znode) => (&znode.flags, false),
         ViewCommand::Who { lock, at } => (&lock.flags, at.is_some()),
         ViewCommand::History { lock, .. } => (&lock.flags, true),
@@ -173,8 +183,19 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-async fn show(client: &Client, view: &ViewCommand, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
-    let is_check = matches!(view, ViewCommand::Findings { fail_on: Some(_), .. });
+async fn show(
+    client: &Client,
+    view: &ViewCommand,
+    flags: &ViewFlags,
+    is_past: bool,
+) -> Result<(), Failure> {
+    let is_check = matches!(
+        view,
+        ViewCommand::Findings {
+            fail_on: Some(_),
+            ..
+        }
+    );
     if !is_past {
         client.wait_for_mirror().await?;
     }
@@ -228,7 +249,11 @@ fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result
     let bytes = match content {
         Content::Json(body) => source.json_line(body).into_bytes(),
         Content::Bytes(bytes) if flags.watch => {
-            let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { b"" };
+            let clear = if std::io::stdout().is_terminal() {
+                CLEAR_SCREEN
+            } else {
+                b""
+            };
             [clear, &bytes, b"\n"].concat()
         }
         Content::Bytes(bytes) => bytes,
@@ -242,10 +267,15 @@ fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result
 /// Returns `false` if the reader is gone, as after `| head`.
 pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
     let mut output = std::io::stdout().lock();
-    match output.write_all(bytes.as_ref()).and_then(|()| output.flush()) {
+    match output
+        .write_all(bytes.as_ref())
+        .and_then(|()| output.flush())
+    {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(false),
-        Err(error) => Err(Failure::runtime(format!("cannot write the output: {error}"))),
+        Err(error) => Err(Failure::runtime(format!(
+            "cannot write the output: {error}"
+        ))),
     }
 }
 

@@ -5,9 +5,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::time::{Interval, MissedTickBehavior};
 use zooscope_protocol::Timestamp;
 
-#[expect(clippy::disallowed_methods, reason = "everything else calls this function")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "everything else calls this function"
+)]
 pub fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
@@ -24,7 +29,10 @@ pub struct ClockReading {
 
 impl ClockReading {
     pub fn now() -> Self {
-        Self { instant: Instant::now(), time: now() }
+        Self {
+            instant: Instant::now(),
+            time: now(),
+        }
     }
 
     /// This reading plus the elapsed time. It differs from [`now`] if the wall clock has jumped.

@@ -40,7 +40,12 @@ pub use sources::Setting;
 pub struct Flags {
     /// A ZooKeeper ensemble, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat the flag for several ensembles. The default name is
     /// `default`, and the default address 127.0.0.1:2181.
-    #[arg(long, value_name = "CONNECT", env = "ZOOSCOPE_ZOOKEEPER", value_delimiter = ';')]
+    #[arg(
+        long,
+        value_name = "CONNECT",
+        env = "ZOOSCOPE_ZOOKEEPER",
+        value_delimiter = ';'
+    )]
     pub zookeeper: Vec<String>,
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
@@ -112,7 +117,10 @@ struct File {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("config: cannot read `{path}`")]
-    Unreadable { path: PathBuf, source: std::io::Error },
+    Unreadable {
+        path: PathBuf,
+        source: std::io::Error,
+    },
     /// `key` is a key of the file or a flag.
     #[error("{key}: {why}")]
     Value { key: String, why: String },
@@ -120,7 +128,10 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn value(key: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::Value { key: key.into(), why: why.into() }
+        Self::Value {
+            key: key.into(),
+            why: why.into(),
+        }
     }
 }
 
@@ -129,7 +140,10 @@ fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error
 }
 
 fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+    host == "localhost"
+        || host
+            .parse::<IpAddr>()
+            .is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 fn read_secret(key: &str, path: &Path) -> Result<Secret, Error> {
@@ -148,16 +162,36 @@ impl Config {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
         let hash = sha256_hex((sources.text + &file.auth.users_text()?).as_bytes());
-        Ok(Self { hash, ..Self::merge(flags, file)? })
+        Ok(Self {
+            hash,
+            ..Self::merge(flags, file)?
+        })
     }
 
     /// For commands that read ZooKeeper directly: only the settings about its contents apply.
     pub fn load_for_reading(flags: &Flags) -> Result<Self, Error> {
-        let File { cluster, recipe, dead_letter, thresholds, .. } = Sources::read(flags)?.parse()?;
-        let history = History { keep_days: 0, ..History::default() };
+        let File {
+            cluster,
+            recipe,
+            dead_letter,
+            thresholds,
+            ..
+        } = Sources::read(flags)?.parse()?;
+        let history = History {
+            keep_days: 0,
+            ..History::default()
+        };
         Self::merge(
             flags,
-            File { cluster, recipe, dead_letter, thresholds, history, read_only: true, ..File::default() },
+            File {
+                cluster,
+                recipe,
+                dead_letter,
+                thresholds,
+                history,
+                read_only: true,
+                ..File::default()
+            },
         )
     }
 
@@ -168,21 +202,33 @@ impl Config {
         let clusters = if flags.zookeeper.is_empty() {
             cluster::parse_clusters("cluster", file.cluster, read_only)?
         } else {
-            let tables = flags.zookeeper.iter().map(|text| cluster::ClusterTable::from_flag(text)).collect();
+            let tables = flags
+                .zookeeper
+                .iter()
+                .map(|text| cluster::ClusterTable::from_flag(text))
+                .collect();
             cluster::parse_clusters("--zookeeper", tables, read_only)?
         };
         file.limits.check()?;
         file.history.check()?;
         let auth = file.auth.parse(listen.default_auth_mode())?;
         listen.check(&auth)?;
-        listen.certificate.as_ref().map(Certificate::read).transpose()?;
+        listen
+            .certificate
+            .as_ref()
+            .map(Certificate::read)
+            .transpose()?;
         let policy = policy::parse_policy(file.policy, file.mask, auth.mode)?;
         policy::check_clusters(&policy, &clusters)?;
         Ok(Self {
             policy,
             listen,
             auth,
-            data_dir: flags.data_dir.clone().or(file.data_dir).unwrap_or_else(|| "zooscope-data".into()),
+            data_dir: flags
+                .data_dir
+                .clone()
+                .or(file.data_dir)
+                .unwrap_or_else(|| "zooscope-data".into()),
             read_only,
             clusters,
             recipes: recipe::parse_recipes(file.recipe)?,
@@ -191,8 +237,16 @@ impl Config {
             history: file.history,
             limits: file.limits,
             thresholds: file.thresholds.parse()?,
-            alerts: file.alert.into_iter().map(alert::parse_alert).collect::<Result<_, _>>()?,
-            public_url: file.public_url.as_deref().map(alert::parse_public_url).transpose()?,
+            alerts: file
+                .alert
+                .into_iter()
+                .map(alert::parse_alert)
+                .collect::<Result<_, _>>()?,
+            public_url: file
+                .public_url
+                .as_deref()
+                .map(alert::parse_public_url)
+                .transpose()?,
             metric_paths: alert::parse_metric_paths(&file.metric)?,
             flags: flags.clone(),
             hash: String::new(),
@@ -205,7 +259,10 @@ impl Config {
             return url.clone();
         }
         if let Some(oidc) = &self.auth.oidc {
-            return oidc.redirect_url.trim_end_matches("/oidc/callback").to_owned();
+            return oidc
+                .redirect_url
+                .trim_end_matches("/oidc/callback")
+                .to_owned();
         }
         let listen = &self.listen;
         let scheme = if listen.uses_https() { "https" } else { "http" };
@@ -222,7 +279,9 @@ impl Config {
 /// Parses a time such as `90s`, `10m` or `2h`, from one second to one day.
 fn parse_duration(text: &str) -> Option<Duration> {
     let range = Duration::from_secs(1)..=Duration::from_secs(86_400);
-    humantime::parse_duration(text).ok().filter(|duration| range.contains(duration))
+    humantime::parse_duration(text)
+        .ok()
+        .filter(|duration| range.contains(duration))
 }
 
 #[cfg(test)]
@@ -235,14 +294,20 @@ mod tests {
     }
 
     fn flags(zookeeper: &[&str]) -> Flags {
-        Flags { zookeeper: zookeeper.iter().map(ToString::to_string).collect(), ..Flags::default() }
+        Flags {
+            zookeeper: zookeeper.iter().map(ToString::to_string).collect(),
+            ..Flags::default()
+        }
     }
 
     #[test]
     fn defaults_connect_to_local_zookeeper() {
         let config = merge(&Flags::default(), "").unwrap();
         assert_eq!(config.clusters[0].name, "default");
-        assert_eq!(config.clusters[0].mirror_access.connect.to_string(), "127.0.0.1:2181");
+        assert_eq!(
+            config.clusters[0].mirror_access.connect.to_string(),
+            "127.0.0.1:2181"
+        );
         assert_eq!(config.listen.address.to_string(), "127.0.0.1:9180");
     }
 
@@ -252,10 +317,17 @@ mod tests {
         let mut overrides = flags(&["b=h:2/x", "h:3"]);
         overrides.listen = Some("[::1]:2".into());
         let config = merge(&overrides, toml).unwrap();
-        let names: Vec<_> = config.clusters.iter().map(|cluster| cluster.name.as_str()).collect();
+        let names: Vec<_> = config
+            .clusters
+            .iter()
+            .map(|cluster| cluster.name.as_str())
+            .collect();
         assert_eq!(names, ["b", "default"]);
         assert_eq!(config.listen.address.to_string(), "[::1]:2");
-        assert_eq!(merge(&Flags::default(), toml).unwrap().clusters[0].name, "a");
+        assert_eq!(
+            merge(&Flags::default(), toml).unwrap().clusters[0].name,
+            "a"
+        );
     }
 
     #[test]
@@ -278,13 +350,19 @@ mod tests {
             ("lissten = '127.0.0.1:1'", "lissten"),
             ("[limits]\njournal_events = 0", "limits.journal_events"),
             ("[thresholds]\nheld_s = [60, 30, 600]", "thresholds.held_s"),
-            ("[thresholds]\nwaiting_s = [0, 30, 60]", "thresholds.waiting_s"),
+            (
+                "[thresholds]\nwaiting_s = [0, 30, 60]",
+                "thresholds.waiting_s",
+            ),
             ("[thresholds]\nqueue_s = 0", "thresholds.queue_s"),
             ("[audit]\nkeep_days = 0", "audit.keep_days"),
             ("[[alert]]\nformat = 'slack'", "alert.url"),
             ("[[alert]]\nurl = 'ftp://h/canary'", "alert.url"),
             ("[[alert]]\nurl_file = '/nowhere'", "alert.url_file"),
-            ("[[alert]]\nurl = 'http://h'\ncodes = ['held long']", "alert.codes"),
+            (
+                "[[alert]]\nurl = 'http://h'\ncodes = ['held long']",
+                "alert.codes",
+            ),
             ("[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
             ("[[metric]]\npath = 'locks'", "metric.path"),
             ("[history]\nmax_mib = 0", "history.max_mib"),
@@ -296,17 +374,29 @@ mod tests {
             ("name = 'a'\nzookeeper = ''", "cluster"),
             ("zookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),
             ("zookeeper = 'tcp+tls://h:1'", "cluster.tls"),
-            ("zookeeper = 'tcp+tls://h:1'\ntls = { ca = '/nowhere/ca' }", "cluster.tls.ca"),
-            ("zookeeper = 'tcp+tls://h:1,g:1'\ntls = { ca = '/nowhere/ca' }", "cluster.zookeeper"),
+            (
+                "zookeeper = 'tcp+tls://h:1'\ntls = { ca = '/nowhere/ca' }",
+                "cluster.tls.ca",
+            ),
+            (
+                "zookeeper = 'tcp+tls://h:1,g:1'\ntls = { ca = '/nowhere/ca' }",
+                "cluster.zookeeper",
+            ),
             (
                 "zookeeper = 'localhost:1'\n[cluster.auth]\nscheme = 'digest'\nuser = 'a'\npassword_file = '/nowhere'",
                 "cluster.auth.password_file",
             ),
-            ("zookeeper = 'localhost:1'\n[cluster.actor]\nuser = 'a'", "cluster.actor"),
+            (
+                "zookeeper = 'localhost:1'\n[cluster.actor]\nuser = 'a'",
+                "cluster.actor",
+            ),
             ("zookeeper = 'h:1'\nadmin = 'https://h:1'", "cluster.admin"),
             ("zookeeper = 'h:1'\nadmin = 'h:8080'", "cluster.admin"),
             ("zookeeper = 'h:1,g:1'\nadmin = 'http://h:1'", "{host}"),
-            ("zookeeper = 'h:1'\nsession_timeout_ms = 5", "session_timeout_ms"),
+            (
+                "zookeeper = 'h:1'\nsession_timeout_ms = 5",
+                "session_timeout_ms",
+            ),
         ] {
             assert_error(&[], &format!("[[cluster]]\n{toml}"), expected);
         }
@@ -323,9 +413,17 @@ mod tests {
             for (zookeeper, pattern) in [(&[][..], "prod"), (&[], "pr*"), (&["prod=g:1"], "prod")] {
                 merge(&flags(zookeeper), &toml(pattern)).expect(pattern);
             }
-            for (zookeeper, pattern) in [(&[][..], "prd"), (&[], "test*"), (&[], ""), (&["g:1"], "prod")] {
+            for (zookeeper, pattern) in [
+                (&[][..], "prd"),
+                (&[], "test*"),
+                (&[], ""),
+                (&["g:1"], "prod"),
+            ] {
                 let error = merge(&flags(zookeeper), &toml(pattern)).expect_err(pattern);
-                assert!(error.starts_with(&format!("{table}.cluster of `/a`")), "{error}");
+                assert!(
+                    error.starts_with(&format!("{table}.cluster of `/a`")),
+                    "{error}"
+                );
             }
         }
     }
@@ -333,15 +431,26 @@ mod tests {
     #[test]
     fn public_url_is_that_of_the_proxy_or_the_console() {
         let url = |toml: &str| {
-            merge(&Flags::default(), toml).unwrap().public_url("127.0.0.1:9180".parse().unwrap())
+            merge(&Flags::default(), toml)
+                .unwrap()
+                .public_url("127.0.0.1:9180".parse().unwrap())
         };
-        assert_eq!(url("public_url = 'https://a.example:8443/zk/'"), "https://a.example:8443/zk");
+        assert_eq!(
+            url("public_url = 'https://a.example:8443/zk/'"),
+            "https://a.example:8443/zk"
+        );
         assert_eq!(url(""), "http://127.0.0.1:9180");
-        assert_eq!(url("allowed_hosts = ['zk.example']"), "http://zk.example:9180");
+        assert_eq!(
+            url("allowed_hosts = ['zk.example']"),
+            "http://zk.example:9180"
+        );
         let proxy = "allowed_hosts = ['zk.example']\ntrusted_proxies = ['10.0.0.1/32']\n[auth]\nmode = 'static'\n\
                      [[auth.user]]\nname = 'ann'\nrole = 'admin'\npassword = ";
         let password = crate::auth::password::Phc::hash("correct horse").unwrap();
-        assert_eq!(url(&format!("{proxy}'{}'", password.as_str())), "https://zk.example");
+        assert_eq!(
+            url(&format!("{proxy}'{}'", password.as_str())),
+            "https://zk.example"
+        );
     }
 
     #[test]
@@ -349,12 +458,16 @@ mod tests {
         let admin = |toml: &str| {
             let cluster = merge(&Flags::default(), toml).unwrap().clusters.remove(0);
             let servers = cluster.mirror_access.connect.servers();
-            let urls: Vec<_> =
-                servers.filter_map(|server| Some(cluster.admin.as_ref()?.for_server(server))).collect();
+            let urls: Vec<_> = servers
+                .filter_map(|server| Some(cluster.admin.as_ref()?.for_server(server)))
+                .collect();
             (urls, cluster.four_letter_words)
         };
         let default = admin("[[cluster]]\nzookeeper = '[::1]:2181,zk2:2182'");
-        let urls = ["http://[::1]:8080/commands".to_owned(), "http://zk2:8080/commands".to_owned()];
+        let urls = [
+            "http://[::1]:8080/commands".to_owned(),
+            "http://zk2:8080/commands".to_owned(),
+        ];
         assert_eq!(default, (urls.to_vec(), true));
         let off = admin("[[cluster]]\nzookeeper = 'h:1'\nadmin = 'off'\nfour_letter_words = false");
         assert_eq!(off, (Vec::new(), false));
@@ -374,26 +487,55 @@ mod tests {
                 merge(&Flags::default(), &toml(local, table)).expect(local);
             }
             // `localhost.example.com` and `tcp://h` are remote servers.
-            for remote in ["h:1", "127.0.0.1:1,h:1", "localhost.example.com:1", "10.0.0.1:1", "tcp://h:1"] {
+            for remote in [
+                "h:1",
+                "127.0.0.1:1,h:1",
+                "localhost.example.com:1",
+                "10.0.0.1:1",
+                "tcp://h:1",
+            ] {
                 let error = merge(&Flags::default(), &toml(remote, table)).expect_err(remote);
-                assert!(error.contains("cluster.auth") && error.contains("tcp+tls"), "{remote}: {error}");
+                assert!(
+                    error.contains("cluster.auth") && error.contains("tcp+tls"),
+                    "{remote}: {error}"
+                );
                 assert!(!error.contains("canary"), "{error}");
             }
         }
-        let read_only = Flags { read_only: true, ..Flags::default() };
+        let read_only = Flags {
+            read_only: true,
+            ..Flags::default()
+        };
         let config = merge(&read_only, &toml("localhost:1", "actor")).unwrap();
-        assert_eq!(config.clusters[0].action_access.credentials, None, "the password is not even loaded");
-        assert!(!format!("{:?}", merge(&Flags::default(), &toml("localhost:1", "actor"))).contains("canary"));
+        assert_eq!(
+            config.clusters[0].action_access.credentials, None,
+            "the password is not even loaded"
+        );
+        assert!(
+            !format!(
+                "{:?}",
+                merge(&Flags::default(), &toml("localhost:1", "actor"))
+            )
+            .contains("canary")
+        );
     }
 
     #[test]
     fn example_recipe_is_valid() {
         let example = include_str!("../console.example.toml");
         let table = example.split_once("# [[recipe]]").unwrap().1;
-        let lines = table.lines().skip(1).take_while(|line| line.starts_with('#'));
+        let lines = table
+            .lines()
+            .skip(1)
+            .take_while(|line| line.starts_with('#'));
         // A key is one word before its `=`; a sentence is not.
-        let is_key = |line: &&str| line.split_once(" = ").is_some_and(|(key, _)| !key.contains(' '));
-        let keys = lines.filter_map(|line| line.strip_prefix("# ")).filter(is_key);
+        let is_key = |line: &&str| {
+            line.split_once(" = ")
+                .is_some_and(|(key, _)| !key.contains(' '))
+        };
+        let keys = lines
+            .filter_map(|line| line.strip_prefix("# "))
+            .filter(is_key);
         let text = format!("[[recipe]]\n{}", keys.collect::<Vec<_>>().join("\n"));
         let config = merge(&Flags::default(), &text).unwrap();
         let declared = config.recipes.iter().next().unwrap();
@@ -404,6 +546,9 @@ mod tests {
     fn example_matches_defaults() {
         let file: File = toml::from_str(include_str!("../console.example.toml")).unwrap();
         let config = Config::merge(&Flags::default(), file).unwrap();
-        assert_eq!(config, Config::merge(&Flags::default(), File::default()).unwrap());
+        assert_eq!(
+            config,
+            Config::merge(&Flags::default(), File::default()).unwrap()
+        );
     }
 }

@@ -64,42 +64,142 @@ fn protected_routes() -> Routes {
         .get("/clusters/{cluster}/locks/at", locks::get, "Get a lock")
         .get("/clusters/{cluster}/queues", queues::list, "List queues")
         .get("/clusters/{cluster}/queues/at", queues::get, "Get a queue")
-        .get("/clusters/{cluster}/queues/items", queues::items, "List the items of a queue")
-        .get("/clusters/{cluster}/deadlocks", locks::deadlocks, "List deadlocks")
-        .get("/clusters/{cluster}/sessions", sessions::list, "List sessions")
-        .get("/clusters/{cluster}/sessions/at", sessions::get, "Get a session")
-        .get("/clusters/{cluster}/sources", sessions::sources, "List the sources of session details")
-        .get("/clusters/{cluster}/waits", sessions::waits, "Get the wait graph")
-        .get("/clusters/{cluster}/findings", sessions::findings, "List findings")
-        .get("/clusters/{cluster}/history/contention", history::contention, "Get the contention map")
-        .get("/clusters/{cluster}/incidents", incidents::list, "List incidents")
-        .get("/clusters/{cluster}/incidents/{id}", incidents::get, "Get an incident")
+        .get(
+            "/clusters/{cluster}/queues/items",
+            queues::items,
+            "List the items of a queue",
+        )
+        .get(
+            "/clusters/{cluster}/deadlocks",
+            locks::deadlocks,
+            "List deadlocks",
+        )
+        .get(
+            "/clusters/{cluster}/sessions",
+            sessions::list,
+            "List sessions",
+        )
+        .get(
+            "/clusters/{cluster}/sessions/at",
+            sessions::get,
+            "Get a session",
+        )
+        .get(
+            "/clusters/{cluster}/sources",
+            sessions::sources,
+            "List the sources of session details",
+        )
+        .get(
+            "/clusters/{cluster}/waits",
+            sessions::waits,
+            "Get the wait graph",
+        )
+        .get(
+            "/clusters/{cluster}/findings",
+            sessions::findings,
+            "List findings",
+        )
+        .get(
+            "/clusters/{cluster}/history/contention",
+            history::contention,
+            "Get the contention map",
+        )
+        .get(
+            "/clusters/{cluster}/incidents",
+            incidents::list,
+            "List incidents",
+        )
+        .get(
+            "/clusters/{cluster}/incidents/{id}",
+            incidents::get,
+            "Get an incident",
+        )
         .returns::<Incident>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/markdown"])
-        .post("/clusters/{cluster}/incidents/{id}/mute", incidents::mute, "Mute an incident")
-        .get("/clusters/{cluster}/node/values", tree::values, "List earlier values of a znode")
+        .post(
+            "/clusters/{cluster}/incidents/{id}/mute",
+            incidents::mute,
+            "Mute an incident",
+        )
+        .get(
+            "/clusters/{cluster}/node/values",
+            tree::values,
+            "List earlier values of a znode",
+        )
         .get("/clusters/{cluster}/node", tree::node, "Get a znode")
-        .get("/clusters/{cluster}/node/data", tree::data, "Download the data of a znode")
+        .get(
+            "/clusters/{cluster}/node/data",
+            tree::data,
+            "Download the data of a znode",
+        )
         .returns_media(StatusCode::OK, &["application/octet-stream"])
         .returns_media(StatusCode::NOT_MODIFIED, &[])
-        .get("/clusters/{cluster}/children", tree::children, "List the children of a znode")
-        .get("/clusters/{cluster}/export", export::export, "Export a subtree")
+        .get(
+            "/clusters/{cluster}/children",
+            tree::children,
+            "List the children of a znode",
+        )
+        .get(
+            "/clusters/{cluster}/export",
+            export::export,
+            "Export a subtree",
+        )
         .returns_media(StatusCode::OK, &["application/gzip"])
-        .get("/clusters/{cluster}/search", search::search, "Search znodes")
-        .get("/clusters/{cluster}/events", clusters::events, "List events")
-        .get("/clusters/{cluster}/history", history::period, "Get the recorded period")
-        .get("/clusters/{cluster}/history/step", history::step, "Find the nearest change")
-        .get("/clusters/{cluster}/history/lock", history::lock, "Get the timeline of a lock")
+        .get(
+            "/clusters/{cluster}/search",
+            search::search,
+            "Search znodes",
+        )
+        .get(
+            "/clusters/{cluster}/events",
+            clusters::events,
+            "List events",
+        )
+        .get(
+            "/clusters/{cluster}/history",
+            history::period,
+            "Get the recorded period",
+        )
+        .get(
+            "/clusters/{cluster}/history/step",
+            history::step,
+            "Find the nearest change",
+        )
+        .get(
+            "/clusters/{cluster}/history/lock",
+            history::lock,
+            "Get the timeline of a lock",
+        )
         .post("/clusters/{cluster}/plans", actions::plan, "Plan an action")
-        .post("/clusters/{cluster}/plans/{digest}/execute", actions::execute, "Execute a plan")
+        .post(
+            "/clusters/{cluster}/plans/{digest}/execute",
+            actions::execute,
+            "Execute a plan",
+        )
         .returns::<ExecutionResult>(StatusCode::OK)
         .returns::<ApprovalRequired>(StatusCode::ACCEPTED)
         .get("/clusters/{cluster}/bulk", bulk::list, "List bulk jobs")
         .post("/clusters/{cluster}/bulk", bulk::plan, "Plan a bulk job")
-        .get("/clusters/{cluster}/bulk/{digest}", bulk::progress, "Get the progress of a bulk job")
-        .post("/clusters/{cluster}/bulk/{digest}/execute", bulk::execute, "Start a bulk job")
-        .post("/clusters/{cluster}/bulk/{digest}/stop", bulk::stop, "Stop a bulk job")
-        .post("/clusters/{cluster}/recipes/try", recipes::try_out, "Try a recipe")
+        .get(
+            "/clusters/{cluster}/bulk/{digest}",
+            bulk::progress,
+            "Get the progress of a bulk job",
+        )
+        .post(
+            "/clusters/{cluster}/bulk/{digest}/execute",
+            bulk::execute,
+            "Start a bulk job",
+        )
+        .post(
+            "/clusters/{cluster}/bulk/{digest}/stop",
+            bulk::stop,
+            "Stop a bulk job",
+        )
+        .post(
+            "/clusters/{cluster}/recipes/try",
+            recipes::try_out,
+            "Try a recipe",
+        )
         .get("/recipes", recipes::list, "List recipes")
         .post("/recipes", recipes::create, "Declare a recipe")
         .put("/recipes/{name}", recipes::replace, "Replace a recipe")
@@ -108,19 +208,47 @@ fn protected_routes() -> Routes {
         .get("/audit/export", audit::export, "Export the audit log")
         .returns::<Vec<AuditEntry>>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/csv", "application/x-ndjson"])
-        .get("/audit/{id}", audit::action, "Get the audit entries of an action")
-        .get("/clusters/{cluster}/may", actions::permissions, "List your permissions at a path")
+        .get(
+            "/audit/{id}",
+            audit::action,
+            "Get the audit entries of an action",
+        )
+        .get(
+            "/clusters/{cluster}/may",
+            actions::permissions,
+            "List your permissions at a path",
+        )
         .post("/freeze", actions::freeze, "Stop or resume all actions")
         .get("/approvals", approvals::list, "List requests for approval")
-        .post("/approvals/{id}/approve", approvals::approve, "Approve a request")
-        .post("/approvals/{id}/reject", approvals::reject, "Reject a request")
+        .post(
+            "/approvals/{id}/approve",
+            approvals::approve,
+            "Approve a request",
+        )
+        .post(
+            "/approvals/{id}/reject",
+            approvals::reject,
+            "Reject a request",
+        )
         .get("/session", health::current_session, "Get the current user")
-        .post("/session/step-up", login::step_up, "Enter the password again")
+        .post(
+            "/session/step-up",
+            login::step_up,
+            "Enter the password again",
+        )
         .returns::<UserBody>(StatusCode::OK)
         .get("/sign-ins", login::sessions, "List your sign-ins")
-        .post("/sign-ins/end-others", login::end_other_sessions, "End your other sign-ins")
+        .post(
+            "/sign-ins/end-others",
+            login::end_other_sessions,
+            "End your other sign-ins",
+        )
         .post("/sign-ins/{id}/end", login::end_session, "End a sign-in")
-        .get("/clusters/{cluster}/stream", clusters::stream, "Open the WebSocket")
+        .get(
+            "/clusters/{cluster}/stream",
+            clusters::stream,
+            "Open the WebSocket",
+        )
         .returns_media(StatusCode::SWITCHING_PROTOCOLS, &[])
         .get("/openapi.json", openapi_document, "Get this document")
 }
@@ -135,7 +263,11 @@ fn public_routes() -> Routes {
 }
 
 async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
-    Json(openapi::document(&app, &protected_routes(), &public_routes()))
+    Json(openapi::document(
+        &app,
+        &protected_routes(),
+        &public_routes(),
+    ))
 }
 
 pub fn router(app: App, actions: Arc<Actions>) -> Router {
@@ -145,7 +277,10 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .layer(Extension(Arc::new(Streams::new(actions.clone()))))
         .layer(Extension(actions))
         // For the stream, this limits only the handshake.
-        .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT))
+        .layer(TimeoutLayer::with_status_code(
+            StatusCode::SERVICE_UNAVAILABLE,
+            REQUEST_TIMEOUT,
+        ))
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(app.clone(), freshness::add_headers))
@@ -158,8 +293,13 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .route("/oidc/backchannel", post(login::oidc_backchannel))
         .method_not_allowed_fallback(method_not_allowed)
         .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
-        .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT));
-    let metrics = Router::new().route("/metrics", get(metrics::metrics)).layer(require_principal());
+        .layer(TimeoutLayer::with_status_code(
+            StatusCode::SERVICE_UNAVAILABLE,
+            REQUEST_TIMEOUT,
+        ));
+    let metrics = Router::new()
+        .route("/metrics", get(metrics::metrics))
+        .layer(require_principal());
     let base_path = app.config.listen.base_path.clone();
     let router = Router::new()
         .nest("/api/v1", api)
@@ -177,7 +317,11 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .layer(CatchPanicLayer::custom(handle_panic))
         .layer(from_fn_with_state(app.clone(), middleware::add_headers))
         .with_state(app);
-    if base_path.is_empty() { router } else { Router::new().nest_service(&base_path, router) }
+    if base_path.is_empty() {
+        router
+    } else {
+        Router::new().nest_service(&base_path, router)
+    }
 }
 
 /// The routes of `ops_listen`. Probes and Prometheus connect by IP address, so `Host` is not checked.
@@ -194,11 +338,17 @@ async fn unknown_route() -> Problem {
 }
 
 async fn method_not_allowed() -> Problem {
-    Problem::new(RefusalCode::BadMethod, "this path does not support this method")
+    Problem::new(
+        RefusalCode::BadMethod,
+        "this path does not support this method",
+    )
 }
 
 /// If a handler panics, only its request fails.
-#[expect(clippy::needless_pass_by_value, reason = "`CatchPanicLayer` requires this signature")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "`CatchPanicLayer` requires this signature"
+)]
 fn handle_panic(panic: Box<dyn Any + Send + 'static>) -> Response {
     let text = panic
         .downcast_ref::<String>()

@@ -39,22 +39,38 @@ pub struct Lease<'a, K: Eq + Hash, V> {
 
 impl<K: Clone + Eq + Hash, V: Clone> LeaseStore<K, V> {
     pub fn new(lifetime: Duration) -> Self {
-        Self { lifetime, values: Mutex::new(Values { entries: HashMap::new(), change_count: 0 }) }
+        Self {
+            lifetime,
+            values: Mutex::new(Values {
+                entries: HashMap::new(),
+                change_count: 0,
+            }),
+        }
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Values<K, V>> {
         let mut values = self.values.lock();
-        values.entries.retain(|_, entry| entry.created_at.elapsed() < self.lifetime);
+        values
+            .entries
+            .retain(|_, entry| entry.created_at.elapsed() < self.lifetime);
         values
     }
 
     pub fn lease(&self, key: K) -> Option<Lease<'_, K, V>> {
         let mut values = self.lock();
-        let entry = values.entries.get_mut(&key).filter(|entry| !entry.is_leased)?;
+        let entry = values
+            .entries
+            .get_mut(&key)
+            .filter(|entry| !entry.is_leased)?;
         entry.is_leased = true;
         let (id, value) = (entry.id, entry.value.clone());
         values.change_count += 1;
-        Some(Lease { store: self, key, id, value })
+        Some(Lease {
+            store: self,
+            key,
+            id,
+            value,
+        })
     }
 
     /// Removes all values, leased ones included.
@@ -75,23 +91,37 @@ impl<K: Clone + Eq + Hash, V> Values<K, V> {
     const MAX_VALUES: usize = 1_000;
 
     pub fn iter(&self) -> impl Iterator<Item = &V> {
-        self.entries.values().filter(|entry| !entry.is_leased).map(|entry| &entry.value)
+        self.entries
+            .values()
+            .filter(|entry| !entry.is_leased)
+            .map(|entry| &entry.value)
     }
 
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.change_count += 1;
-        self.entries.get_mut(key).filter(|entry| !entry.is_leased).map(|entry| &mut entry.value)
+        self.entries
+            .get_mut(key)
+            .filter(|entry| !entry.is_leased)
+            .map(|entry| &mut entry.value)
     }
 
     pub fn insert(&mut self, key: K, value: V) {
         if self.entries.len() >= Self::MAX_VALUES
-            && let Some((oldest, _)) = self.entries.iter().min_by_key(|(_, entry)| entry.created_at)
+            && let Some((oldest, _)) = self
+                .entries
+                .iter()
+                .min_by_key(|(_, entry)| entry.created_at)
         {
             let oldest = oldest.clone();
             self.entries.remove(&oldest);
         }
         self.change_count += 1;
-        let entry = Entry { value, id: self.change_count, created_at: Instant::now(), is_leased: false };
+        let entry = Entry {
+            value,
+            id: self.change_count,
+            created_at: Instant::now(),
+            is_leased: false,
+        };
         self.entries.insert(key, entry);
     }
 
@@ -102,15 +132,23 @@ impl<K: Clone + Eq + Hash, V> Values<K, V> {
 
     #[cfg(test)]
     pub fn expire(&mut self) {
-        let long_ago = Instant::now().checked_sub(Duration::from_secs(86_400)).unwrap();
-        self.entries.values_mut().for_each(|entry| entry.created_at = long_ago);
+        let long_ago = Instant::now()
+            .checked_sub(Duration::from_secs(86_400))
+            .unwrap();
+        self.entries
+            .values_mut()
+            .for_each(|entry| entry.created_at = long_ago);
     }
 }
 
 impl<K: Eq + Hash, V: Clone> Lease<'_, K, V> {
     pub fn consume(self) -> V {
         let mut values = self.store.values.lock();
-        if values.entries.get(&self.key).is_some_and(|entry| entry.id == self.id) {
+        if values
+            .entries
+            .get(&self.key)
+            .is_some_and(|entry| entry.id == self.id)
+        {
             values.entries.remove(&self.key);
         }
         self.value.clone()
@@ -120,7 +158,11 @@ impl<K: Eq + Hash, V: Clone> Lease<'_, K, V> {
 impl<K: Eq + Hash, V> Drop for Lease<'_, K, V> {
     fn drop(&mut self) {
         let mut values = self.store.values.lock();
-        if let Some(entry) = values.entries.get_mut(&self.key).filter(|entry| entry.id == self.id) {
+        if let Some(entry) = values
+            .entries
+            .get_mut(&self.key)
+            .filter(|entry| entry.id == self.id)
+        {
             entry.is_leased = false;
             values.change_count += 1;
         }
@@ -140,7 +182,10 @@ mod tests {
         let store = store();
         store.lock().insert("a", 1);
         let lease = store.lease("a").unwrap();
-        assert!(store.lease("a").is_none() && store.lock().iter().next().is_none(), "it is in use");
+        assert!(
+            store.lease("a").is_none() && store.lock().iter().next().is_none(),
+            "it is in use"
+        );
         drop(lease);
         assert_eq!(store.lease("a").unwrap().consume(), 1);
         assert!(store.lease("a").is_none());

@@ -63,7 +63,11 @@ pub enum Error {
     #[error(
         "{key}: cannot listen on `{address}`: {cause}; choose another address, or stop the program that uses it"
     )]
-    Bind { key: &'static str, address: SocketAddr, cause: std::io::Error },
+    Bind {
+        key: &'static str,
+        address: SocketAddr,
+        cause: std::io::Error,
+    },
     #[error(transparent)]
     DataDir(#[from] storage::Error),
     #[error("data_dir: cannot open the audit log")]
@@ -84,8 +88,15 @@ pub enum Error {
 
 fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     let freeze = FreezeSwitch::open(&config.data_dir)?;
-    let production = config.clusters.iter().filter(|cluster| cluster.environment.production);
-    let default = if config.auth.mode == AuthMode::None { u32::MAX } else { 10 };
+    let production = config
+        .clusters
+        .iter()
+        .filter(|cluster| cluster.environment.production);
+    let default = if config.auth.mode == AuthMode::None {
+        u32::MAX
+    } else {
+        10
+    };
     let actions = RateLimit {
         max_actions: config.limits.actions_per_minute.unwrap_or(default),
         period: Duration::from_secs(60),
@@ -108,30 +119,54 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         Some(address) => Some(bind("ops_listen", address).await?.0),
         None => None,
     };
-    let certificate = config.listen.certificate.as_ref().map(config::Certificate::read).transpose()?;
+    let certificate = config
+        .listen
+        .certificate
+        .as_ref()
+        .map(config::Certificate::read)
+        .transpose()?;
     let (app, actions) = start(config, address).await?;
     let (stop, tasks, limits) = (&app.stop, &app.tasks, || ConnectionLimits::new(&app.config));
     tasks.spawn(reload::reload_on_sighup(app.clone(), actions.clone()));
     tokio::spawn(stop_on_signal(app.clone()));
     if let Some(listener) = ops_listener {
-        tasks.spawn(serve(listener, None, http::ops_router(app.clone()), limits(), stop.clone()));
+        tasks.spawn(serve(
+            listener,
+            None,
+            http::ops_router(app.clone()),
+            limits(),
+            stop.clone(),
+        ));
     }
     ready(&app, address);
     let tls = certificate.map(TlsAcceptor::from);
-    let serving = serve(listener, tls, http::router(app.clone(), actions), limits(), stop.clone());
+    let serving = serve(
+        listener,
+        tls,
+        http::router(app.clone(), actions),
+        limits(),
+        stop.clone(),
+    );
     tokio::select! {
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
     tasks.close();
-    if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait()).await.is_err() {
+    if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
+        .await
+        .is_err()
+    {
         tracing::warn!("some tasks did not stop in time");
     }
     Ok(())
 }
 
 async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
-    let failed = |cause| Error::Bind { key, address, cause };
+    let failed = |cause| Error::Bind {
+        key,
+        address,
+        cause,
+    };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
     Ok((listener, address))
@@ -172,11 +207,18 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let retention = Arc::new(RetentionClock::open(&config.data_dir));
     let authorizer = Arc::new(authorizer(&config)?);
-    let cookies =
-        Cookies::open(config.listen.uses_https(), config.listen.base_path.clone(), &config.data_dir);
+    let cookies = Cookies::open(
+        config.listen.uses_https(),
+        config.listen.base_path.clone(),
+        &config.data_dir,
+    );
     let trusted = config.listen.trusted_proxies.clone();
-    let authenticator =
-        Arc::new(Authenticator::new(config.auth.clone(), cookies, trusted, &config.data_dir)?);
+    let authenticator = Arc::new(Authenticator::new(
+        config.auth.clone(),
+        cookies,
+        trusted,
+        &config.data_dir,
+    )?);
     let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
     let alerts = Alerts::start(
@@ -196,9 +238,16 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         mirrors.insert(cluster.name.clone(), mirror.clone());
         let demand = Demand::default();
         let recorder = Recorder::start(&config, &mirror, &demand, &retention, &tasks, &stop);
-        let (poller, session_reports) = SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
+        let (poller, session_reports) =
+            SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
-        tasks.spawn(mirror::follow(cluster.clone(), writer, demand.clone(), session_reports, stop.clone()));
+        tasks.spawn(mirror::follow(
+            cluster.clone(),
+            writer,
+            demand.clone(),
+            session_reports,
+            stop.clone(),
+        ));
         let monitor = Monitor::open(
             &config,
             &cluster.name,
@@ -209,7 +258,13 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         )?;
         let monitor = Arc::new(monitor);
         tasks.spawn(monitor.clone().run(stop.clone()));
-        clusters.push(MirroredCluster::new(cluster.clone(), mirror, demand, recorder, monitor));
+        clusters.push(MirroredCluster::new(
+            cluster.clone(),
+            mirror,
+            demand,
+            recorder,
+            monitor,
+        ));
     }
     let app = Arc::new(AppState {
         config,
@@ -226,7 +281,11 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         stop: stop.clone(),
     });
     actions::resolve_open_actions(&app).await?;
-    tasks.spawn(app.audit.clone().archive_daily(retention.clone(), stop.clone()));
+    tasks.spawn(
+        app.audit
+            .clone()
+            .archive_daily(retention.clone(), stop.clone()),
+    );
     tasks.spawn(retention.save_periodically(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.clone().drop_unused_revisions());

@@ -115,7 +115,12 @@ struct DemoFlags {
     python: Option<PathBuf>,
 }
 
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILD_COMMIT"), ")");
+const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (commit ",
+    env!("BUILD_COMMIT"),
+    ")"
+);
 
 fn main() -> ExitCode {
     // Exits with 2 if a flag is wrong.
@@ -144,7 +149,8 @@ fn run(command: Command) -> Result<(), Failure> {
             print(script)?;
         }
         Command::Man { folder } => {
-            clap_mangen::generate_to(Cli::command(), folder).context("cannot write the man pages")?;
+            clap_mangen::generate_to(Cli::command(), folder)
+                .context("cannot write the man pages")?;
         }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),
         Command::CheckConfig(flags) => print_summary(&Config::load(&flags)?),
@@ -163,11 +169,18 @@ fn run(command: Command) -> Result<(), Failure> {
 /// Secrets must not get into a core dump, nor to other processes of the same user.
 fn protect_memory() {
     #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)
+    if let Err(error) =
+        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)
     {
         tracing::warn!(%error, "other processes of this user can read the console's memory");
     }
-    if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }) {
+    if let Err(error) = setrlimit(
+        Resource::Core,
+        Rlimit {
+            current: Some(0),
+            maximum: Some(0),
+        },
+    ) {
         tracing::warn!(%error, "a crash may write the console's memory to a core dump");
     }
 }
@@ -176,7 +189,10 @@ fn print_summary(config: &Config) {
     println!("listen on {}", config.listen.url(config.listen.address));
     println!("{}", describe_auth_mode(config));
     for cluster in &config.clusters {
-        println!("cluster `{}` at {}", cluster.name, cluster.mirror_access.connect);
+        println!(
+            "cluster `{}` at {}",
+            cluster.name, cluster.mirror_access.connect
+        );
     }
     if config.read_only {
         println!("actions are disabled");
@@ -190,7 +206,8 @@ fn print_summary(config: &Config) {
 }
 
 fn print_settings(config: &Config) -> Result<(), Failure> {
-    let line = |Setting { key, value, source }| format!("{:60} # {source}\n", format!("{key} = {value}"));
+    let line =
+        |Setting { key, value, source }| format!("{:60} # {source}\n", format!("{key} = {value}"));
     print(config.settings()?.into_iter().map(line).collect::<String>()).map(drop)
 }
 
@@ -200,9 +217,13 @@ fn describe_auth_mode(config: &Config) -> String {
             "no authentication: every user of this machine has the role {} (auth.mode, auth.loopback_role)",
             config.auth.loopback_role
         ),
-        AuthMode::Static => format!("{} local users sign in with a password", config.auth.users.len()),
+        AuthMode::Static => format!(
+            "{} local users sign in with a password",
+            config.auth.users.len()
+        ),
         AuthMode::Key => {
-            "a one-time key gives read-only access; for actions, configure `[auth]` and `[tls]`".to_owned()
+            "a one-time key gives read-only access; for actions, configure `[auth]` and `[tls]`"
+                .to_owned()
         }
         AuthMode::Proxy => "a trusted proxy authenticates users".to_owned(),
         AuthMode::Oidc | AuthMode::Token => "users sign in with the OpenID provider".to_owned(),
@@ -214,11 +235,15 @@ fn hash_password() -> Result<Phc, String> {
         rpassword::prompt_password("Password: ").and_then(|password| {
             let repeated = rpassword::prompt_password("Repeat: ")?;
             let differ = || std::io::Error::other("the passwords differ");
-            (password == repeated).then_some(password).ok_or_else(differ)
+            (password == repeated)
+                .then_some(password)
+                .ok_or_else(differ)
         })
     } else {
         let mut line = String::new();
-        std::io::stdin().read_line(&mut line).map(|_| line.trim_end_matches(['\n', '\r']).to_owned())
+        std::io::stdin()
+            .read_line(&mut line)
+            .map(|_| line.trim_end_matches(['\n', '\r']).to_owned())
     };
     Phc::hash(&password.map_err(|error| error.to_string())?)
 }
@@ -226,10 +251,22 @@ fn hash_password() -> Result<Phc, String> {
 fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
     let folder = match flags.data_dir {
         Some(folder) => folder,
-        None => Config::load(&config::Flags { config: flags.config, ..config::Flags::default() })?.data_dir,
+        None => {
+            Config::load(&config::Flags {
+                config: flags.config,
+                ..config::Flags::default()
+            })?
+            .data_dir
+        }
     };
-    let verified = verify(&folder, flags.archive.as_deref(), &flags.expect).map_err(anyhow::Error::from)?;
-    let VerifiedLog { entries, seq, hash, end_checked } = verified;
+    let verified =
+        verify(&folder, flags.archive.as_deref(), &flags.expect).map_err(anyhow::Error::from)?;
+    let VerifiedLog {
+        entries,
+        seq,
+        hash,
+        end_checked,
+    } = verified;
     println!("{entries} entries, hash chain intact, last hash {hash} (entry {seq})");
     if !end_checked && flags.archive.is_none() {
         println!("the file audit.head is missing, so entries may be missing at the end");
@@ -239,7 +276,10 @@ fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
 }
 
 async fn test_alert(config: &Config) -> anyhow::Result<()> {
-    let (cluster, public_url) = (&config.clusters[0].name, config.public_url(config.listen.address));
+    let (cluster, public_url) = (
+        &config.clusters[0].name,
+        config.public_url(config.listen.address),
+    );
     let mut failed = 0;
     for receiver in &config.alerts {
         let host = &receiver.host;
@@ -251,12 +291,19 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
             }
         }
     }
-    anyhow::ensure!(failed == 0, "{failed} of {} receivers did not accept the alert", config.alerts.len());
+    anyhow::ensure!(
+        failed == 0,
+        "{failed} of {} receivers did not accept the alert",
+        config.alerts.len()
+    );
     Ok(())
 }
 
 fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
-    tokio::runtime::Runtime::new().context("cannot start threads")?.block_on(work).map_err(Into::into)
+    tokio::runtime::Runtime::new()
+        .context("cannot start threads")?
+        .block_on(work)
+        .map_err(Into::into)
 }
 
 fn run_client(command: cli::Command) -> Result<(), Failure> {
@@ -267,7 +314,10 @@ fn run_client(command: cli::Command) -> Result<(), Failure> {
     result
 }
 
-async fn serve(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result<(), zooscope::Error> {
+async fn serve(
+    config: Config,
+    ready: impl FnOnce(&App, SocketAddr),
+) -> Result<(), zooscope::Error> {
     // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
     let _file_size = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()));
     tokio::spawn(purge_free_memory());
@@ -311,7 +361,8 @@ fn announce(app: &App, address: SocketAddr) {
 }
 
 async fn run_demo_clients(zookeeper: String) -> anyhow::Result<()> {
-    let workload = Workload::start(workload::Options::new(zookeeper, ClientLog::to_stdout()?)).await;
+    let workload =
+        Workload::start(workload::Options::new(zookeeper, ClientLog::to_stdout()?)).await;
     zooscope::interrupted().await;
     workload.stop().await;
     Ok(())
@@ -320,7 +371,9 @@ async fn run_demo_clients(zookeeper: String) -> anyhow::Result<()> {
 async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     let folder = tempfile::tempdir().context("cannot create the demo's folder")?;
     let data_dir = flags.data_dir.unwrap_or_else(|| folder.path().to_owned());
-    let log_path = flags.client_log.unwrap_or_else(|| data_dir.join("clients.jsonl"));
+    let log_path = flags
+        .client_log
+        .unwrap_or_else(|| data_dir.join("clients.jsonl"));
     let client_log = if log_path.as_os_str() == "-" {
         ClientLog::to_stdout()
     } else {
@@ -328,11 +381,19 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         ClientLog::to_file(&log_path)
     };
     let client_log = client_log.context("cannot open the log of the clients")?;
-    let options = zookeeper::Options { home: flags.zookeeper_home, ..zookeeper::Options::default() };
-    let mut zookeeper =
-        PrivateZooKeeper::start(options).await.context("cannot start the demo's ZooKeeper")?;
+    let options = zookeeper::Options {
+        home: flags.zookeeper_home,
+        ..zookeeper::Options::default()
+    };
+    let mut zookeeper = PrivateZooKeeper::start(options)
+        .await
+        .context("cannot start the demo's ZooKeeper")?;
     let options = workload::Options::new(zookeeper.connect(), client_log);
-    let workload = Workload::start(workload::Options { python: flags.python, ..options }).await;
+    let workload = Workload::start(workload::Options {
+        python: flags.python,
+        ..options
+    })
+    .await;
     if let Some(missing) = workload.missing_kazoo() {
         eprintln!("{missing}");
     }

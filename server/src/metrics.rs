@@ -23,7 +23,11 @@ pub struct Metrics {
 impl Metrics {
     pub fn count_action(&self, entry: &AuditEntry, outcome: &str) {
         let (cluster, kind) = (entry.cluster.clone(), entry.kind.clone());
-        let labels = vec![("cluster", cluster), ("kind", kind), ("outcome", outcome.to_owned())];
+        let labels = vec![
+            ("cluster", cluster),
+            ("kind", kind),
+            ("outcome", outcome.to_owned()),
+        ];
         self.actions.get_or_create(&labels).inc();
     }
 }

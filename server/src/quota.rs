@@ -34,7 +34,10 @@ impl<K: Clone + Eq + Hash> Quota<K> {
             }
             open.insert(key.clone(), count + 1);
         }
-        Some(Permit { quota: self.clone(), key })
+        Some(Permit {
+            quota: self.clone(),
+            key,
+        })
     }
 }
 

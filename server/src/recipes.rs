@@ -30,9 +30,16 @@ pub enum Error {
     #[error(
         "`{path}` is not a valid list of recipes; correct it, or move it away to start with an empty one"
     )]
-    Toml { path: PathBuf, source: Box<toml::de::Error> },
+    Toml {
+        path: PathBuf,
+        source: Box<toml::de::Error>,
+    },
     #[error("`{path}`: the recipe `{name}` is invalid; correct or delete it")]
-    Recipe { path: PathBuf, name: String, source: DeclarationError },
+    Recipe {
+        path: PathBuf,
+        name: String,
+        source: DeclarationError,
+    },
 }
 
 /// Why a recipe cannot be saved, changed or deleted.
@@ -61,20 +68,38 @@ impl Recipes {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
             Err(source) => return Err(FileError::new("read", &path, source).into()),
         };
-        let mut saved = from_toml(&text)
-            .map_err(|source| Error::Toml { path: path.clone(), source: Box::new(source) })?;
+        let mut saved = from_toml(&text).map_err(|source| Error::Toml {
+            path: path.clone(),
+            source: Box::new(source),
+        })?;
         saved.retain(|recipe| {
             let is_configured = configured.iter().any(|known| known.name == recipe.name);
             if is_configured {
-                tracing::warn!(recipe = recipe.name, "the configured recipe replaces the saved one");
+                tracing::warn!(
+                    recipe = recipe.name,
+                    "the configured recipe replaces the saved one"
+                );
             }
             !is_configured
         });
-        let active = saved.iter().try_fold(Declarations::clone(&configured), |all, recipe| {
-            let invalid = |source| Error::Recipe { path: path.clone(), name: recipe.name.clone(), source };
-            DeclaredRecipe::new(recipe.clone()).and_then(|declared| all.with(declared)).map_err(invalid)
-        })?;
-        Ok(Self { configured, path, mirrors: Vec::new(), active: Mutex::new(Arc::new(active)) })
+        let active = saved
+            .iter()
+            .try_fold(Declarations::clone(&configured), |all, recipe| {
+                let invalid = |source| Error::Recipe {
+                    path: path.clone(),
+                    name: recipe.name.clone(),
+                    source,
+                };
+                DeclaredRecipe::new(recipe.clone())
+                    .and_then(|declared| all.with(declared))
+                    .map_err(invalid)
+            })?;
+        Ok(Self {
+            configured,
+            path,
+            mirrors: Vec::new(),
+            active: Mutex::new(Arc::new(active)),
+        })
     }
 
     pub fn add_mirror(&mut self, mirror: Mirror) {
@@ -88,7 +113,10 @@ impl Recipes {
     }
 
     pub fn saved_names(&self) -> Vec<String> {
-        self.saved(&self.active.lock()).into_iter().map(|recipe| recipe.name).collect()
+        self.saved(&self.active.lock())
+            .into_iter()
+            .map(|recipe| recipe.name)
+            .collect()
     }
 
     /// Saves a recipe and publishes it to the mirrors. Blocks.
@@ -114,26 +142,40 @@ impl Recipes {
         }
         let mut active = self.active.lock();
         let mut saved = self.saved(&active);
-        let index = saved.iter().position(|recipe| recipe.name == name).ok_or(ChangeError::Unknown)?;
+        let index = saved
+            .iter()
+            .position(|recipe| recipe.name == name)
+            .ok_or(ChangeError::Unknown)?;
         saved.splice(index..=index, replacement);
-        let changed = saved.iter().try_fold(Declarations::clone(&self.configured), |all, recipe| {
-            all.with(DeclaredRecipe::new(recipe.clone())?)
-        })?;
+        let changed = saved
+            .iter()
+            .try_fold(Declarations::clone(&self.configured), |all, recipe| {
+                all.with(DeclaredRecipe::new(recipe.clone())?)
+            })?;
         self.apply(&mut active, changed)
     }
 
     /// Saves the recipes that are not configured, and publishes all of them.
-    fn apply(&self, active: &mut Arc<Declarations>, changed: Declarations) -> Result<(), ChangeError> {
+    fn apply(
+        &self,
+        active: &mut Arc<Declarations>,
+        changed: Declarations,
+    ) -> Result<(), ChangeError> {
         let text = to_toml(self.saved(&changed))
             .map_err(|error| FileError::new("write", &self.path, std::io::Error::other(error)))?;
         write_atomic(&self.path, format!("{}{text}", Self::HEADER).as_bytes())?;
         *active = Arc::new(changed);
-        self.mirrors.iter().for_each(|mirror| mirror.declare(active));
+        self.mirrors
+            .iter()
+            .for_each(|mirror| mirror.declare(active));
         Ok(())
     }
 
     fn saved(&self, all: &Declarations) -> Vec<Declaration> {
-        all.iter().skip(self.configured.iter().count()).cloned().collect()
+        all.iter()
+            .skip(self.configured.iter().count())
+            .cloned()
+            .collect()
     }
 }
 
@@ -158,7 +200,11 @@ mod tests {
     }
 
     fn configured() -> Arc<Declarations> {
-        Arc::new(Declarations::default().with(DeclaredRecipe::new(recipe("ours")).unwrap()).unwrap())
+        Arc::new(
+            Declarations::default()
+                .with(DeclaredRecipe::new(recipe("ours")).unwrap())
+                .unwrap(),
+        )
     }
 
     #[test]
@@ -167,23 +213,45 @@ mod tests {
         let recipes = Recipes::open(folder.path(), configured()).unwrap();
         recipes.add(recipe("a")).unwrap();
         recipes.add(recipe("b")).unwrap();
-        assert!(matches!(recipes.add(recipe("a")), Err(ChangeError::Invalid(DeclarationError::NameTaken))));
+        assert!(matches!(
+            recipes.add(recipe("a")),
+            Err(ChangeError::Invalid(DeclarationError::NameTaken))
+        ));
         assert!(matches!(
             recipes.add(recipe("ours")),
             Err(ChangeError::Invalid(DeclarationError::NameTaken))
         ));
-        assert!(matches!(recipes.remove("ours"), Err(ChangeError::Configured)));
-        assert!(matches!(recipes.remove("nobody"), Err(ChangeError::Unknown)));
+        assert!(matches!(
+            recipes.remove("ours"),
+            Err(ChangeError::Configured)
+        ));
+        assert!(matches!(
+            recipes.remove("nobody"),
+            Err(ChangeError::Unknown)
+        ));
         let reopened = Recipes::open(folder.path(), configured()).unwrap();
-        assert_eq!(reopened.active(), [recipe("ours"), recipe("a"), recipe("b")]);
-        let elsewhere = |name: &str| Declaration { path: "/elsewhere/*".to_owned(), ..recipe(name) };
+        assert_eq!(
+            reopened.active(),
+            [recipe("ours"), recipe("a"), recipe("b")]
+        );
+        let elsewhere = |name: &str| Declaration {
+            path: "/elsewhere/*".to_owned(),
+            ..recipe(name)
+        };
         reopened.replace("a", elsewhere("a")).unwrap();
-        assert_eq!(reopened.active(), [recipe("ours"), elsewhere("a"), recipe("b")], "in its place");
+        assert_eq!(
+            reopened.active(),
+            [recipe("ours"), elsewhere("a"), recipe("b")],
+            "in its place"
+        );
         reopened.replace("a", elsewhere("c")).unwrap();
         assert_eq!(reopened.saved_names(), ["c", "b"], "under another name");
-        for (name, new_name, expected) in
-            [("c", "b", "taken"), ("c", "ours", "taken"), ("a", "a", "unknown"), ("ours", "d", "configured")]
-        {
+        for (name, new_name, expected) in [
+            ("c", "b", "taken"),
+            ("c", "ours", "taken"),
+            ("a", "a", "unknown"),
+            ("ours", "d", "configured"),
+        ] {
             let error = match reopened.replace(name, recipe(new_name)) {
                 Err(ChangeError::Invalid(DeclarationError::NameTaken)) => "taken",
                 Err(ChangeError::Unknown) => "unknown",
@@ -194,8 +262,17 @@ mod tests {
         }
         reopened.remove("c").unwrap();
         assert_eq!(reopened.saved_names(), ["b"]);
-        assert_eq!(Recipes::open(folder.path(), configured()).unwrap().saved_names(), ["b"]);
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1, "nothing is left beside the file");
+        assert_eq!(
+            Recipes::open(folder.path(), configured())
+                .unwrap()
+                .saved_names(),
+            ["b"]
+        );
+        assert_eq!(
+            std::fs::read_dir(folder.path()).unwrap().count(),
+            1,
+            "nothing is left beside the file"
+        );
     }
 
     #[test]
@@ -203,13 +280,28 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(Recipes::FILE);
         std::fs::write(&path, to_toml(vec![recipe("ours"), recipe("a")]).unwrap()).unwrap();
-        assert_eq!(Recipes::open(folder.path(), configured()).unwrap().saved_names(), ["a"]);
-        std::fs::write(&path, to_toml(vec![Declaration { path: "a".into(), ..recipe("a") }]).unwrap())
-            .unwrap();
+        assert_eq!(
+            Recipes::open(folder.path(), configured())
+                .unwrap()
+                .saved_names(),
+            ["a"]
+        );
+        std::fs::write(
+            &path,
+            to_toml(vec![Declaration {
+                path: "a".into(),
+                ..recipe("a")
+            }])
+            .unwrap(),
+        )
+        .unwrap();
         assert!(
             matches!(Recipes::open(folder.path(), configured()), Err(Error::Recipe { name, .. }) if name == "a")
         );
         std::fs::write(&path, "recipe = 7").unwrap();
-        assert!(matches!(Recipes::open(folder.path(), configured()), Err(Error::Toml { .. })));
+        assert!(matches!(
+            Recipes::open(folder.path(), configured()),
+            Err(Error::Toml { .. })
+        ));
     }
 }

@@ -70,7 +70,10 @@ impl Recorder {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let folder = config.data_dir.join("history").join(&mirror.current().info.name);
+        let folder = config
+            .data_dir
+            .join("history")
+            .join(&mirror.current().info.name);
         let periods = if config.history.keep_days > 0 {
             Periods::load(&folder)
         } else {
@@ -114,7 +117,11 @@ impl Recorder {
     }
 
     /// The revision at a time. It has the thresholds of the newest one.
-    pub async fn revision_at(&self, at: Timestamp, newest: &Revision) -> Result<Arc<Revision>, Refusal> {
+    pub async fn revision_at(
+        &self,
+        at: Timestamp,
+        newest: &Revision,
+    ) -> Result<Arc<Revision>, Refusal> {
         // Each attempt that fails leaves one file less.
         loop {
             if let Some(revision) = self.read_revision(at, newest).await? {
@@ -136,9 +143,15 @@ impl Recorder {
         }
         let gap = self.gap_at(at);
         // Don't cache a moment that a later file may still cover.
-        let is_final = gap.as_ref().map_or(file.until >= at, |gap| gap.until.is_some());
+        let is_final = gap
+            .as_ref()
+            .map_or(file.until >= at, |gap| gap.until.is_some());
         let info = ClusterInfo {
-            status: if gap.is_some() { ClusterStatus::Stale } else { ClusterStatus::Live },
+            status: if gap.is_some() {
+                ClusterStatus::Stale
+            } else {
+                ClusterStatus::Live
+            },
             since: gap.as_ref().map_or(file.since, |gap| gap.since),
             error: gap.map(|gap| gap.cause),
             server_version: None,
@@ -151,10 +164,13 @@ impl Recorder {
         let thresholds = *newest.thresholds;
         let revision = self.read(move |periods| {
             let moment = unless_damaged(periods, &file, reader::read_moment(&file.path, at))?;
-            Ok(moment
-                .map(|moment| Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))))
+            Ok(moment.map(|moment| {
+                Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))
+            }))
         });
-        let Some(revision) = revision.await? else { return Ok(None) };
+        let Some(revision) = revision.await? else {
+            return Ok(None);
+        };
         if is_final {
             let mut cache = self.cache.lock();
             cache.truncate(MAX_CACHED - 1);
@@ -181,14 +197,18 @@ impl Recorder {
         }
         self.read(move |periods| {
             for file in &files {
-                let change = reader::nearest_change(&file.path, from, direction, lock.as_ref(), &is_visible);
+                let change =
+                    reader::nearest_change(&file.path, from, direction, lock.as_ref(), &is_visible);
                 let change = unless_damaged(periods, file, change)?.flatten();
                 if change.is_some() {
                     return Ok(change);
                 }
             }
             // Otherwise the state before the first change could not be reached.
-            Ok(files.last().filter(|_| direction == Direction::Previous).map(|oldest| oldest.since))
+            Ok(files
+                .last()
+                .filter(|_| direction == Direction::Previous)
+                .map(|oldest| oldest.since))
         })
         .await
     }
@@ -212,7 +232,9 @@ impl Recorder {
                     break;
                 }
                 let read = reader::read_lock(&file.path, &lock, (from, to));
-                let Some((contenders, moment)) = unless_damaged(periods, file, read)? else { continue };
+                let Some((contenders, moment)) = unless_damaged(periods, file, read)? else {
+                    continue;
+                };
                 records.add(contenders, moment, until);
                 if records.contender_count() > MAX_CONTENDERS {
                     return Ok(None);
@@ -222,7 +244,9 @@ impl Recorder {
             Ok(Some(records))
         });
         let too_many = "too many clients in this time range; choose a shorter one";
-        let mut records = records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))?;
+        let mut records = records
+            .await?
+            .ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))?;
         // Reading may have found a damaged file.
         records.gaps = self.gaps(from, to);
         Ok(records)
@@ -248,10 +272,16 @@ impl Recorder {
     /// The file that describes a time.
     async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
         if at > clock::now() {
-            return Err(Refusal::new(RefusalCode::BadRequest, "`at` is in the future"));
+            return Err(Refusal::new(
+                RefusalCode::BadRequest,
+                "`at` is in the future",
+            ));
         }
         if !self.wait_until_written(at).await && !self.periods.lock().files.is_empty() {
-            return Err(Refusal::new(RefusalCode::Busy, "this moment is not recorded yet; try again"));
+            return Err(Refusal::new(
+                RefusalCode::Busy,
+                "this moment is not recorded yet; try again",
+            ));
         }
         let periods = self.periods.lock();
         periods.file_at(at).cloned().ok_or_else(|| {
@@ -259,7 +289,8 @@ impl Recorder {
                 Some(since) if since <= at => "the recording of this time is damaged".to_owned(),
                 Some(since) => format!("nothing was recorded before {since:#}"),
                 None if self.limits.keep_days == 0 => {
-                    "nothing is recorded, because `history.keep_days` is 0 in the configuration".to_owned()
+                    "nothing is recorded, because `history.keep_days` is 0 in the configuration"
+                        .to_owned()
                 }
                 None => "nothing has been recorded yet; try again in a moment".to_owned(),
             };
@@ -269,11 +300,17 @@ impl Recorder {
 
     /// Deletes old files. Returns whether the disk has room for new ones.
     fn make_room(&self) -> bool {
-        self.periods.lock().make_room(&self.folder, self.limits, self.retention.now())
+        self.periods
+            .lock()
+            .make_room(&self.folder, self.limits, self.retention.now())
     }
 
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
-        self.periods.lock().gaps().into_iter().rfind(|gap| gap.contains(at))
+        self.periods
+            .lock()
+            .gaps()
+            .into_iter()
+            .rfind(|gap| gap.contains(at))
     }
 
     /// The times without a recording in a range, the oldest first.
@@ -292,14 +329,22 @@ impl Recorder {
             let detail = "the recording of this time cannot be read; see the server's log";
             Refusal::new(RefusalCode::Internal, detail)
         };
-        let permit = self.readers.clone().acquire_owned().await.map_err(|error| failed(&error))?;
+        let permit = self
+            .readers
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(|error| failed(&error))?;
         let periods = self.periods.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
             let _permit = permit;
             query(&periods)
         });
-        result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+        result
+            .await
+            .map_err(|error| failed(&error))?
+            .map_err(|error| failed(&error))
     }
 }
 
@@ -309,11 +354,17 @@ fn unless_damaged<T>(
     file: &RecordedFile,
     read: rusqlite::Result<T>,
 ) -> rusqlite::Result<Option<T>> {
-    let Err(error) = &read else { return read.map(Some) };
+    let Err(error) = &read else {
+        return read.map(Some);
+    };
     let mut periods = periods.lock();
     if is_damage(error) {
         periods.set_aside(&file.path, error);
     }
     // Another reader may have renamed the file.
-    if periods.is_readable(&file.path) { read.map(Some) } else { Ok(None) }
+    if periods.is_readable(&file.path) {
+        read.map(Some)
+    } else {
+        Ok(None)
+    }
 }

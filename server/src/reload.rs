@@ -40,15 +40,23 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
     let flags = app.config.flags.clone();
     // It reads files and checks password hashes.
     let config = tokio::task::spawn_blocking(move || Config::load(&flags)).await;
-    let config = config.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
+    let config = config
+        .map_err(|error| error.to_string())?
+        .map_err(|error| error_chain(&error))?;
     // The new rules would apply at once, but new names of clusters only after a restart.
     check_clusters(&config.policy, &app.config.clusters).map_err(|error| {
         format!("{error}. A new or renamed cluster requires a restart; nothing was changed")
     })?;
     let needs_restart = settings_needing_restart(&app.config, &config);
     let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
-    let detail = format!("take users, tokens, roles and rules from the configuration {}", config.hash);
-    let entry = app.audit.record_event_intent(author, "configuration", detail).await;
+    let detail = format!(
+        "take users, tokens, roles and rules from the configuration {}",
+        config.hash
+    );
+    let entry = app
+        .audit
+        .record_event_intent(author, "configuration", detail)
+        .await;
     let entry = entry.map_err(|refusal| refusal.detail)?;
     let ended_sessions = app
         .authenticator
@@ -58,7 +66,9 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         app.authorizer.replace_policy(config.policy);
         actions.invalidate();
     }
-    app.audit.record_event_outcome(entry, ended_sessions.clone().err()).await;
+    app.audit
+        .record_event_outcome(entry, ended_sessions.clone().err())
+        .await;
     Ok((ended_sessions?, needs_restart))
 }
 
@@ -78,5 +88,9 @@ fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("public_url", old.public_url != new.public_url),
         ("metric", old.metric_paths != new.metric_paths),
     ];
-    settings.into_iter().filter(|(_, changed)| *changed).map(|(key, _)| key).collect()
+    settings
+        .into_iter()
+        .filter(|(_, changed)| *changed)
+        .map(|(key, _)| key)
+        .collect()
 }

@@ -29,10 +29,18 @@ impl RetentionClock {
     /// Continues at the time that is saved in the data folder. Only a folder without one trusts the wall clock.
     pub fn open(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
-        let saved = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+        let saved = std::fs::read_to_string(&path)
+            .ok()
+            .and_then(|text| text.trim().parse().ok());
         let time = saved.unwrap_or_else(clock::now);
 
-        let clock = Self { path, last: Mutex::new(ClockReading { instant: Instant::now(), time }) };
+        let clock = Self {
+            path,
+            last: Mutex::new(ClockReading {
+                instant: Instant::now(),
+                time,
+            }),
+        };
         if saved.is_none() {
             clock.save();
         }
@@ -48,17 +56,28 @@ impl RetentionClock {
     /// Moves towards the wall clock.
     fn advance(&self, now: ClockReading) -> Timestamp {
         let mut last = self.last.lock();
-        let elapsed_ms = now.instant.saturating_duration_since(last.instant).as_millis() as i64;
+        let elapsed_ms = now
+            .instant
+            .saturating_duration_since(last.instant)
+            .as_millis() as i64;
         let max_step = elapsed_ms * MAX_SPEED;
-        let step = now.time.0.saturating_sub(last.time.0).clamp(-max_step, max_step);
-        *last = ClockReading { instant: now.instant, time: Timestamp(last.time.0 + step) };
+        let step = now
+            .time
+            .0
+            .saturating_sub(last.time.0)
+            .clamp(-max_step, max_step);
+        *last = ClockReading {
+            instant: now.instant,
+            time: Timestamp(last.time.0 + step),
+        };
         last.time
     }
 
     /// Also saves when the server stops.
     pub async fn save_periodically(self: Arc<Self>, stop: CancellationToken) {
         while !stop.is_cancelled() {
-            stop.run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL)).await;
+            stop.run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL))
+                .await;
             let clock = self.clone();
             if let Err(error) = tokio::task::spawn_blocking(move || clock.save()).await {
                 tracing::warn!(%error, "cannot save the retention clock");
@@ -83,28 +102,49 @@ mod tests {
     #[test]
     fn clock_follows_jumps_slowly() {
         let instant = Instant::now();
-        let last = Mutex::new(ClockReading { instant, time: Timestamp(0) });
-        let clock = RetentionClock { path: PathBuf::new(), last };
+        let last = Mutex::new(ClockReading {
+            instant,
+            time: Timestamp(0),
+        });
+        let clock = RetentionClock {
+            path: PathBuf::new(),
+            last,
+        };
         let advance = |seconds: u64, wall_ms: i64| {
             let instant = instant + Duration::from_secs(seconds);
-            clock.advance(ClockReading { instant, time: Timestamp(wall_ms) }).0
+            clock
+                .advance(ClockReading {
+                    instant,
+                    time: Timestamp(wall_ms),
+                })
+                .0
         };
 
         assert_eq!(advance(10, 10_000), 10_000);
         assert_eq!(advance(20, YEAR_MS), 30_000);
         assert_eq!(advance(30, -YEAR_MS), 10_000);
-        assert_eq!(advance(60, 60_000), 60_000, "it catches up with a right clock");
+        assert_eq!(
+            advance(60, 60_000),
+            60_000,
+            "it catches up with a right clock"
+        );
     }
 
     #[test]
     fn restart_continues_at_the_saved_time() {
         let folder = tempfile::tempdir().unwrap();
         drop(RetentionClock::open(folder.path()));
-        assert!(folder.path().join(FILE).exists(), "a crash must not lose the first reading");
+        assert!(
+            folder.path().join(FILE).exists(),
+            "a crash must not lose the first reading"
+        );
 
         let year_ago = Timestamp(clock::now().0 - YEAR_MS);
         std::fs::write(folder.path().join(FILE), year_ago.to_string()).unwrap();
         let now = RetentionClock::open(folder.path()).now();
-        assert!(now >= year_ago && year_ago.millis_until(now) < 3_600_000, "{now}");
+        assert!(
+            now >= year_ago && year_ago.millis_until(now) < 3_600_000,
+            "{now}"
+        );
     }
 }

@@ -26,7 +26,10 @@ impl Secret {
         let text = Zeroizing::new(text);
         let line = text.trim_end_matches(['\n', '\r']);
         if line.is_empty() || line.contains(['\n', '\r']) {
-            return Err(format!("`{}` must contain exactly one line, the secret", path.display()));
+            return Err(format!(
+                "`{}` must contain exactly one line, the secret",
+                path.display()
+            ));
         }
         Ok(Self::new(line.to_owned()))
     }
@@ -37,7 +40,9 @@ impl Secret {
 
     /// Compares in constant time, so that the duration reveals nothing about the secret.
     pub fn matches(&self, text: &str) -> bool {
-        sha256(self.0.as_bytes()).ct_eq(&sha256(text.as_bytes())).into()
+        sha256(self.0.as_bytes())
+            .ct_eq(&sha256(text.as_bytes()))
+            .into()
     }
 }
 
@@ -58,13 +63,22 @@ pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
     use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();
     let unreadable = |error: std::io::Error| {
-        format!("{} cannot be read: {error}; check its path and its owner", describe_file(path))
+        format!(
+            "{} cannot be read: {error}; check its path and its owner",
+            describe_file(path)
+        )
     };
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     // Kubernetes and systemd grant access to secrets through the group.
-    let forbidden = if is_trusted_group(metadata.gid()) { 0o037 } else { 0o077 };
+    let forbidden = if is_trusted_group(metadata.gid()) {
+        0o037
+    } else {
+        0o077
+    };
     if metadata.mode() & forbidden != 0 {
-        return Err(format!("`{shown}` can be read by others; chmod 600 {shown}"));
+        return Err(format!(
+            "`{shown}` can be read by others; chmod 600 {shown}"
+        ));
     }
     if metadata.len() > Secret::MAX_FILE_BYTES {
         return Err(format!("`{shown}` is too long"));
@@ -75,19 +89,31 @@ pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
 /// Quotes a path only if it is one. It may be the secret itself, written in place of the name of its file.
 fn describe_file(path: &Path) -> String {
     let is_path = path.exists() || (path.is_absolute() && path.parent().is_some_and(Path::exists));
-    if is_path { format!("`{}`", path.display()) } else { "the file".to_owned() }
+    if is_path {
+        format!("`{}`", path.display())
+    } else {
+        "the file".to_owned()
+    }
 }
 
 /// Root's group, or one of this process.
 fn is_trusted_group(group: u32) -> bool {
-    let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
-    own.map(Gid::as_raw).chain([0]).any(|trusted| trusted == group)
+    let own = getgroups()
+        .unwrap_or_default()
+        .into_iter()
+        .chain([getegid()]);
+    own.map(Gid::as_raw)
+        .chain([0])
+        .any(|trusted| trusted == group)
 }
 
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        Ok(_) => Err(format!("`{}`: the file contains no certificate", path.display())),
+        Ok(_) => Err(format!(
+            "`{}`: the file contains no certificate",
+            path.display()
+        )),
         Err(error) => Err(format!("{}: {error}", describe_file(path))),
     }
 }
@@ -109,7 +135,10 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
 ///
 /// # Panics
 /// If the operating system provides no random bits.
-#[expect(clippy::expect_used, reason = "a predictable id would be a security hole")]
+#[expect(
+    clippy::expect_used,
+    reason = "a predictable id would be a security hole"
+)]
 pub fn random_id() -> String {
     let mut bytes = [0_u8; 32];
     getrandom::fill(&mut bytes).expect("the operating system provides random bits");

@@ -141,12 +141,15 @@ impl SessionPoller {
                 continue;
             }
             if requested.owners
-                && self.owners_at.is_none_or(|at| at.instant.elapsed() >= self.owners_interval)
+                && self
+                    .owners_at
+                    .is_none_or(|at| at.instant.elapsed() >= self.owners_interval)
             {
                 self.query_owners().await;
                 continue;
             }
-            let next_poll = OptionFuture::from(self.next_poll(&requested).map(|at| sleep_until(at.into())));
+            let next_poll =
+                OptionFuture::from(self.next_poll(&requested).map(|at| sleep_until(at.into())));
             tokio::select! {
                 () = self.demand.wait_for_request() => {}
                 Some(()) = next_poll => self.discard_old(),
@@ -157,37 +160,69 @@ impl SessionPoller {
     /// Watches are queried together with the sessions, so that both are of the same age. Only a lock whose page was opened since then
     /// is queried earlier.
     fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
-        let is_due = |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
-        let sessions = requested.sessions && is_due(self.sessions_at.map(|at| at.instant), POLL_INTERVAL);
+        let is_due =
+            |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
+        let sessions =
+            requested.sessions && is_due(self.sessions_at.map(|at| at.instant), POLL_INTERVAL);
         if !is_due(self.watches_at, WATCHES_INTERVAL) {
-            return DueQueries { sessions, ..DueQueries::default() };
+            return DueQueries {
+                sessions,
+                ..DueQueries::default()
+            };
         }
         let mut candidates = Vec::new();
         if sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
             candidates = self.mirror.current().lock_candidates();
-            let first = self.candidate_rounds.wrapping_mul(MAX_CANDIDATES) % candidates.len().max(1);
+            let first =
+                self.candidate_rounds.wrapping_mul(MAX_CANDIDATES) % candidates.len().max(1);
             candidates.rotate_left(first);
             candidates.truncate(MAX_CANDIDATES);
         }
-        let is_lock_due = |path: &ZnodePath| is_due(self.watches_at, self.watches_interval(requested, path));
+        let is_lock_due =
+            |path: &ZnodePath| is_due(self.watches_at, self.watches_interval(requested, path));
         let watches = sessions || requested.locks.iter().any(is_lock_due);
-        DueQueries { sessions, locks: if watches { requested.locks.clone() } else { Vec::new() }, candidates }
+        DueQueries {
+            sessions,
+            locks: if watches {
+                requested.locks.clone()
+            } else {
+                Vec::new()
+            },
+            candidates,
+        }
     }
 
     /// How long after the last query the watches of a lock are due: sooner if they are unknown, or too old for an action.
     fn watches_interval(&self, requested: &RequestedInfo, path: &ZnodePath) -> Duration {
-        let is_recent = self.watches.get(path).is_some_and(|watches| watches.at >= requested.watches_since);
-        if is_recent { POLL_INTERVAL } else { WATCHES_INTERVAL }
+        let is_recent = self
+            .watches
+            .get(path)
+            .is_some_and(|watches| watches.at >= requested.watches_since);
+        if is_recent {
+            POLL_INTERVAL
+        } else {
+            WATCHES_INTERVAL
+        }
     }
 
     /// When to query or to discard next, unless there is a new request before.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
-        let sessions = sessions_at.filter(|_| requested.sessions).map(|at| at + POLL_INTERVAL);
-        let intervals = requested.locks.iter().map(|path| self.watches_interval(requested, path));
+        let sessions = sessions_at
+            .filter(|_| requested.sessions)
+            .map(|at| at + POLL_INTERVAL);
+        let intervals = requested
+            .locks
+            .iter()
+            .map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
-        let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
-        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at.instant + self.owners_interval);
+        let discard = sessions_at
+            .filter(|_| self.has_report())
+            .map(|at| at + MAX_AGE);
+        let owners = self
+            .owners_at
+            .filter(|_| requested.owners)
+            .map(|at| at.instant + self.owners_interval);
         watches.chain(sessions).chain(owners).chain(discard).min()
     }
 
@@ -196,7 +231,11 @@ impl SessionPoller {
     }
 
     fn discard_old(&mut self) {
-        if self.has_report() && self.sessions_at.is_none_or(|at| at.instant.elapsed() >= MAX_AGE) {
+        if self.has_report()
+            && self
+                .sessions_at
+                .is_none_or(|at| at.instant.elapsed() >= MAX_AGE)
+        {
             self.watches.clear();
             self.reports.send_replace(Arc::default());
         }
@@ -255,7 +294,9 @@ impl SessionPoller {
     /// servers' clocks.
     async fn refresh_members(&mut self) {
         self.own = None;
-        let Some(session) = self.mirror.session() else { return };
+        let Some(session) = self.mirror.session() else {
+            return;
+        };
         let config = match timeout(OWN_SESSION_TIMEOUT, session.ensemble_config()).await {
             Ok(Ok(config)) => Some(config),
             Ok(Err(Error::NoNode | Error::NoAuth)) => None,
@@ -270,7 +311,12 @@ impl SessionPoller {
     fn store_answers(&mut self, answers: &[ServerAnswer]) {
         self.answers = ensemble::distinct(answers);
         let is_complete = self.ensemble.membership().is_covered_by(&self.answers);
-        self.clients = self.merger.merge(&self.answers, is_complete, self.own.as_ref(), ClockReading::now());
+        self.clients = self.merger.merge(
+            &self.answers,
+            is_complete,
+            self.own.as_ref(),
+            ClockReading::now(),
+        );
         let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
         self.store_owners(dump.map(|dump| dump.owners.clone()).unwrap_or_default());
     }
@@ -278,16 +324,34 @@ impl SessionPoller {
     async fn query_watches(&mut self, locks: Vec<ZnodePath>) {
         let now = ClockReading::now();
         self.watches_at = Some(now.instant);
-        let filter = WatchFilter { chroot: self.chroot.clone(), locks };
+        let filter = WatchFilter {
+            chroot: self.chroot.clone(),
+            locks,
+        };
         // The mirror may have opened a new session since the last query for sessions.
         let own = self.mirror.session().as_ref().map(OwnSession::of);
-        let found = self.ensemble.watches(&self.answers, &filter, own.as_ref()).await;
+        let found = self
+            .ensemble
+            .watches(&self.answers, &filter, own.as_ref())
+            .await;
 
         let reported = Arc::new(found.reported);
         let watches_of = |lock: ZnodePath| {
-            let own = found.watchers.iter().filter(|(path, _)| belongs_to_lock(&lock, path.as_str()));
-            let by_path = own.map(|(path, sessions)| (path.clone(), sessions.clone())).collect();
-            (lock, LockWatches { at: now.time, reported: reported.clone(), by_path })
+            let own = found
+                .watchers
+                .iter()
+                .filter(|(path, _)| belongs_to_lock(&lock, path.as_str()));
+            let by_path = own
+                .map(|(path, sessions)| (path.clone(), sessions.clone()))
+                .collect();
+            (
+                lock,
+                LockWatches {
+                    at: now.time,
+                    reported: reported.clone(),
+                    by_path,
+                },
+            )
         };
         self.watches = filter.locks.into_iter().map(watches_of).collect();
         self.watch_errors = found.errors;
@@ -296,7 +360,9 @@ impl SessionPoller {
     /// Asks one server, because each has all ephemeral znodes.
     async fn query_owners(&mut self) {
         let unreadable = self.start_owners_query();
-        let Some(source) = self.owners_source() else { return };
+        let Some(source) = self.owners_source() else {
+            return;
+        };
 
         let started = Instant::now();
         let dump = self.ensemble.dump(source, &unreadable).await;
@@ -314,21 +380,34 @@ impl SessionPoller {
     fn start_owners_query(&mut self) -> OwnerFilter {
         self.demand.clear_owners_request();
         self.owners_at = Some(ClockReading::now());
-        OwnerFilter { chroot: self.chroot.clone(), tree: self.mirror.current().tree.clone() }
+        OwnerFilter {
+            chroot: self.chroot.clone(),
+            tree: self.mirror.current().tree.clone(),
+        }
     }
 
     /// A server that answers `dump`. The mirror's own server is preferred, because others may be behind the mirror.
     fn owners_source(&self) -> Option<&ServerAnswer> {
-        let is_own =
-            |answer: &ServerAnswer| self.own.as_ref().is_some_and(|own| answer.has_connection_of(own.id));
-        self.answers.iter().filter(|answer| answer.dump.is_some()).min_by_key(|answer| !is_own(answer))
+        let is_own = |answer: &ServerAnswer| {
+            self.own
+                .as_ref()
+                .is_some_and(|own| answer.has_connection_of(own.id))
+        };
+        self.answers
+            .iter()
+            .filter(|answer| answer.dump.is_some())
+            .min_by_key(|answer| !is_own(answer))
     }
 
     fn publish(&self) {
         self.reports.send_replace(Arc::new(SessionReport {
             at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
-            sources: self.answers.iter().map(|answer| self.source(answer)).collect(),
+            sources: self
+                .answers
+                .iter()
+                .map(|answer| self.source(answer))
+                .collect(),
             watches: self.watches.clone(),
             owners: self.owners.1.clone(),
             owners_at: self.owners.0,
@@ -337,10 +416,17 @@ impl SessionPoller {
 
     /// The source of an answer, with everything that the console cannot learn from this server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
-        let SessionSource { server, problem, .. } = &answer.source;
-        let watch_error = self.watch_errors.get(server).filter(|_| !self.watches.is_empty());
-        let lacks_clock =
-            self.own.as_ref().is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
+        let SessionSource {
+            server, problem, ..
+        } = &answer.source;
+        let watch_error = self
+            .watch_errors
+            .get(server)
+            .filter(|_| !self.watches.is_empty());
+        let lacks_clock = self
+            .own
+            .as_ref()
+            .is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
         let lacks_members = *self.ensemble.membership() == Membership::Unknown;
 
         let problems = [
@@ -349,6 +435,9 @@ impl SessionPoller {
             lacks_members.then_some(MEMBERS_UNKNOWN),
         ];
         let problems: Vec<&str> = problems.into_iter().flatten().collect();
-        SessionSource { problem: (!problems.is_empty()).then(|| problems.join(" ")), ..answer.source.clone() }
+        SessionSource {
+            problem: (!problems.is_empty()).then(|| problems.join(" ")),
+            ..answer.source.clone()
+        }
     }
 }

@@ -40,14 +40,19 @@ pub struct FileError {
 
 impl FileError {
     pub fn new(operation: &'static str, path: &Path, source: io::Error) -> Self {
-        Self { operation, path: path.to_owned(), source }
+        Self {
+            operation,
+            path: path.to_owned(),
+            source,
+        }
     }
 }
 
 /// Locks the data folder, which is created if it is missing, until the returned file is dropped. Two consoles on one folder
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 pub(crate) fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
-    std::fs::create_dir_all(data_dir).map_err(|source| FileError::new("create", data_dir, source))?;
+    std::fs::create_dir_all(data_dir)
+        .map_err(|source| FileError::new("create", data_dir, source))?;
     let path = data_dir.join(LOCK_FILE);
     let file = private_file().truncate(false).open(&path);
     let file = file.map_err(|source| FileError::new("open", &path, source))?;
@@ -60,10 +65,16 @@ pub(crate) fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
 
 fn check_format(data_dir: &Path) -> Result<(), Error> {
     let path = data_dir.join("format");
-    match std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse::<u32>().ok()) {
+    match std::fs::read_to_string(&path)
+        .ok()
+        .and_then(|text| text.trim().parse::<u32>().ok())
+    {
         Some(FORMAT) => Ok(()),
         Some(found) if found > FORMAT => Err(Error::Newer(data_dir.to_owned())),
-        _ => Ok(write_atomic_unsynced(&path, format!("{FORMAT}\n").as_bytes())?),
+        _ => Ok(write_atomic_unsynced(
+            &path,
+            format!("{FORMAT}\n").as_bytes(),
+        )?),
     }
 }
 
@@ -93,7 +104,11 @@ fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
 
 /// Makes new and renamed files of a folder durable.
 pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
-    let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+    let path = if path.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        path
+    };
     File::open(path)?.sync_all()
 }
 
@@ -155,7 +170,10 @@ pub(crate) fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
         (Err(rusqlite::Error::SqliteFailure(error, _)), Some(text))
             if error.code == ErrorCode::CannotOpen && path.exists() && !has_wal =>
         {
-            let escaped = text.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
+            let escaped = text
+                .replace('%', "%25")
+                .replace('?', "%3f")
+                .replace('#', "%23");
             let uri = format!("file:{escaped}?immutable=1");
             Connection::open_with_flags(uri, flags | OpenFlags::SQLITE_OPEN_URI).and_then(configure)
         }
@@ -176,7 +194,10 @@ mod tests {
         write_atomic(&path, b"a long first version").unwrap();
         write_atomic(&path, b"second").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"second");
-        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(
+            std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+            0o600
+        );
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 

@@ -46,12 +46,21 @@ pub struct Streams {
 
 impl Streams {
     pub fn new(actions: Arc<Actions>) -> Self {
-        Self { open: Quota::default(), views: ViewCache::default(), actions, epoch: Instant::now() }
+        Self {
+            open: Quota::default(),
+            views: ViewCache::default(),
+            actions,
+            epoch: Instant::now(),
+        }
     }
 }
 
 /// Returns `None` if the user has too many streams. Without authentication there is no limit.
-fn acquire_stream(open: &Quota<String>, principal: &Principal, limit: usize) -> Option<Permit<String>> {
+fn acquire_stream(
+    open: &Quota<String>,
+    principal: &Principal,
+    limit: usize,
+) -> Option<Permit<String>> {
     let subject = (principal.mode != AuthMode::None).then(|| principal.subject.clone());
     open.acquire(subject, limit)
 }

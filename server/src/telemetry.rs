@@ -12,7 +12,8 @@ const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
 /// `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`. A quiet program logs nothing by default.
 pub fn start(is_quiet: bool) {
     let default = if is_quiet { "off" } else { DEFAULT_FILTER };
-    let filter = EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(default));
+    let filter =
+        EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(default));
     let colours = std::io::stderr().is_terminal();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -21,11 +22,18 @@ pub fn start(is_quiet: bool) {
         // Reporting that the log cannot be written would panic.
         .log_internal_errors(false);
     let json = std::env::var("ZOOSCOPE_LOG_FORMAT").is_ok_and(|format| format == "json");
-    if json { builder.json().init() } else { builder.compact().init() }
+    if json {
+        builder.json().init()
+    } else {
+        builder.compact().init()
+    }
 }
 
 /// The error and its causes on one line.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
 }

@@ -11,6 +11,7 @@ pub use connect::{ConnectOptions, ConnectString, Credentials, Server, TlsFiles};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
 pub use session::{
-    ChildWatch, CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write,
+    ChildWatch, CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent,
+    Write,
 };
 pub use srvr::{ServerKind, ServerSoftware};

@@ -10,7 +10,10 @@ use harness::scale::{plain_reads, seeded_zookeeper};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
     if let [word, connect, root] = arguments.as_slice()
         && word == rows::WALK_COMMAND
     {
@@ -28,7 +31,10 @@ fn main() -> ExitCode {
             "--write" => update_readme = true,
             row if rows::ROWS.contains(&row) => selected.push(argument),
             other => {
-                eprintln!("unknown row `{other}`: choose from {}", rows::ROWS.join(", "));
+                eprintln!(
+                    "unknown row `{other}`: choose from {}",
+                    rows::ROWS.join(", ")
+                );
                 return ExitCode::from(2);
             }
         }
@@ -43,7 +49,8 @@ fn main() -> ExitCode {
     };
     print!("\n{}", table::plain(&rows));
     let markdown = table::markdown(&rows, &machine);
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
+    let target =
+        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
     let mut written = std::fs::write(target.join("bench.md"), &markdown);
     if update_readme {
         let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/README.md");

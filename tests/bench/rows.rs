@@ -69,7 +69,10 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
     if is_selected("change") {
         add(change::rows());
     }
-    if ["scan", "rescan", "search", "impact", "memory"].into_iter().any(is_selected) {
+    if ["scan", "rescan", "search", "impact", "memory"]
+        .into_iter()
+        .any(is_selected)
+    {
         add(tree::large_tree(is_selected).await?);
     }
     Ok(rows)
@@ -85,8 +88,12 @@ fn measurement_time() -> Duration {
 
 fn format_count(number: usize) -> String {
     let digits = number.to_string();
-    let groups: Vec<&str> =
-        digits.as_bytes().rchunks(3).rev().filter_map(|group| std::str::from_utf8(group).ok()).collect();
+    let groups: Vec<&str> = digits
+        .as_bytes()
+        .rchunks(3)
+        .rev()
+        .filter_map(|group| std::str::from_utf8(group).ok())
+        .collect();
     groups.join(",")
 }
 

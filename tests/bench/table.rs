@@ -28,11 +28,22 @@ impl Row {
         met: bool,
     ) -> Self {
         let (name, target) = (name.into(), target.into());
-        Self { name, measured, reference: String::new(), ratio: None, target, met }
+        Self {
+            name,
+            measured,
+            reference: String::new(),
+            ratio: None,
+            target,
+            met,
+        }
     }
 
     pub(crate) fn with_reference(self, reference: String, ratio: Option<f64>) -> Self {
-        Self { reference, ratio, ..self }
+        Self {
+            reference,
+            ratio,
+            ..self
+        }
     }
 
     /// The row's name, if it missed its target.
@@ -58,8 +69,11 @@ impl Row {
 }
 
 pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
-    let mut text =
-        format!("Measured on {machine}.\n\n| {} |\n|{}\n", COLUMNS.join(" | "), "---|".repeat(COLUMNS.len()));
+    let mut text = format!(
+        "Measured on {machine}.\n\n| {} |\n|{}\n",
+        COLUMNS.join(" | "),
+        "---|".repeat(COLUMNS.len())
+    );
     for row in rows {
         let _ = writeln!(text, "| {} |", row.cells().join(" | "));
     }
@@ -67,12 +81,22 @@ pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
 }
 
 pub(crate) fn plain(rows: &[Row]) -> String {
-    let lines: Vec<[String; 6]> =
-        std::iter::once(COLUMNS.map(str::to_owned)).chain(rows.iter().map(Row::cells)).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let lines: Vec<[String; 6]> = std::iter::once(COLUMNS.map(str::to_owned))
+        .chain(rows.iter().map(Row::cells))
+        .collect();
+    let width = |column: usize| {
+        lines
+            .iter()
+            .map(|line| line[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths: Vec<usize> = (0..COLUMNS.len()).map(width).collect();
     lines.iter().fold(String::new(), |mut text, line| {
-        let cells = line.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
+        let cells = line
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| format!("{cell:width$}"));
         let _ = writeln!(text, "{}", cells.collect::<Vec<_>>().join("  ").trim_end());
         text
     })
@@ -83,9 +107,10 @@ pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()
     let begin = text.find(MARKERS.0).map(|at| at + MARKERS.0.len());
     let end = text.find(MARKERS.1);
     match begin.zip(end) {
-        Some((begin, end)) if begin <= end => {
-            fs::write(file, format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]))
-        }
+        Some((begin, end)) if begin <= end => fs::write(
+            file,
+            format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]),
+        ),
         _ => Err(io::Error::other(format!(
             "{} has no markers for the table: add the lines `{}` and `{}`",
             file.display(),
@@ -98,12 +123,16 @@ pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()
 pub(crate) fn describe_machine() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
-        let value = text.lines().find(|line| line.starts_with(name))?.split(':').nth(1)?;
+        let value = text
+            .lines()
+            .find(|line| line.starts_with(name))?
+            .split(':')
+            .nth(1)?;
         Some(value.trim().to_owned())
     };
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let model =
-        field(&read("/proc/cpuinfo"), "model name").unwrap_or_else(|| "an unknown processor".to_owned());
+    let model = field(&read("/proc/cpuinfo"), "model name")
+        .unwrap_or_else(|| "an unknown processor".to_owned());
     let memory = field(&read("/proc/meminfo"), "MemTotal")
         .and_then(|text| text.trim_end_matches(" kB").parse::<f64>().ok())
         .map_or_else(String::new, |kib| format!(", {:.0} GiB", kib / 1_048_576.0));

@@ -24,7 +24,9 @@ async fn acl_is_replaced_by_keyboard() {
     tab_to(&browser, "[data-testid=acl-add]").await;
     browser.press_key(Key::Enter).await;
     wait_for_focus(&browser, &format!("{NEW_ENTRY} select")).await;
-    browser.type_keys(&format!("{0}ana{0}sesame", Key::Tab)).await;
+    browser
+        .type_keys(&format!("{0}ana{0}sesame", Key::Tab))
+        .await;
     check_appearance(&browser, "acl").await;
     wait_for_focus(&browser, &format!("{NEW_ENTRY} [data-testid=acl-password]")).await;
     browser.press_key(Key::Enter).await;
@@ -57,15 +59,21 @@ async fn acl_is_set_for_a_subtree() {
     browser.click("acl-tree").await;
     check_appearance(&browser, "acl-tree").await;
     browser.click("acl-review").await;
-    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .await;
     browser.fill("bulk-reason", "ana reads everything").await;
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
-    browser.wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done").await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .await;
     for path in ["/access-tree", "/access-tree/a", "/access-tree/b"] {
         assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");
     }
     browser.click("bulk-restore").await;
-    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "1").await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "1")
+        .await;
     browser.close().await;
 }

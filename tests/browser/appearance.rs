@@ -59,18 +59,38 @@ async fn every_screen_fits_and_is_accessible() {
         ("locks", "locks", "billing"),
         ("locks?q=nothing", "locks-nothing-found", "No results"),
         ("lock?path=/app/locks/billing", "lock", "worker-1"),
-        ("lock?path=/app/locks/none", "lock-none", "No lock at this path"),
+        (
+            "lock?path=/app/locks/none",
+            "lock-none",
+            "No lock at this path",
+        ),
         ("queues", "queues", "thumbs"),
         ("queue?path=/jobs/mail", "queue", "receipt"),
-        (&format!("queue?path=/jobs/mail&item={item}"), "item", "Viewing an item"),
+        (
+            &format!("queue?path=/jobs/mail&item={item}"),
+            "item",
+            "Viewing an item",
+        ),
         ("tree", "tree", "config"),
-        ("tree?path=/config/services/mail/limits", "node", "per_minute"),
+        (
+            "tree?path=/config/services/mail/limits",
+            "node",
+            "per_minute",
+        ),
         ("events", "events", "created"),
         ("waits", "waits", "All waits"),
-        (&format!("waits?session={session}"), "waits-session", "Held locks"),
+        (
+            &format!("waits?session={session}"),
+            "waits-session",
+            "Held locks",
+        ),
         ("sessions", "sessions", "worker-6"),
         ("sessions?q=nothing", "sessions-nothing-found", "No results"),
-        (&format!("session?id={session}"), "session", "Ephemeral znodes"),
+        (
+            &format!("session?id={session}"),
+            "session",
+            "Ephemeral znodes",
+        ),
         ("session?id=0x1", "session-none", "Session not found"),
         ("findings", "findings", "deadlock"),
         ("findings?code=herd", "findings-none", "no more findings"),
@@ -82,9 +102,13 @@ async fn every_screen_fits_and_is_accessible() {
 
     open_screen(&browser, &fixture.console, "locks").await;
     browser.click("keys-button").await;
-    browser.wait_for_text("[data-testid=keys-sheet]", "Queues").await;
+    browser
+        .wait_for_text("[data-testid=keys-sheet]", "Queues")
+        .await;
     check_appearance(&browser, "keys").await;
-    browser.click_selector("[data-testid=keys-sheet] button").await;
+    browser
+        .click_selector("[data-testid=keys-sheet] button")
+        .await;
     click_in_row(&browser, "lock", "/app/locks/billing", "release-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "review").await;
@@ -96,21 +120,39 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     for width in SCREEN_WIDTHS {
         browser.set_width(width).await;
         // axe-core is slow, so each width is checked in one colour scheme.
-        let axe_scheme = if width == SCREEN_WIDTHS[0] { "dark" } else { "light" };
+        let axe_scheme = if width == SCREEN_WIDTHS[0] {
+            "dark"
+        } else {
+            "light"
+        };
         for scheme in ["dark", "light"] {
             browser.set_color_scheme(scheme).await;
-            browser.screenshot(&format!("{name}-{width}-{scheme}")).await;
+            browser
+                .screenshot(&format!("{name}-{width}-{scheme}"))
+                .await;
             if scheme == axe_scheme {
                 browser.finish_animations().await;
                 let problems = browser.accessibility_problems().await;
-                assert!(problems.is_empty(), "{name} at {width}, {scheme}: {problems:#?}");
+                assert!(
+                    problems.is_empty(),
+                    "{name} at {width}, {scheme}: {problems:#?}"
+                );
             }
         }
-        assert_eq!(browser.horizontal_overflow().await, 0, "{name} scrolls sideways at {width}");
-        for (script, problem) in
-            [(FIND_UNLABELLED, "controls without a label"), (FIND_CLIPPED, "text is cut off")]
-        {
-            assert_eq!(browser.script(script).await, json!([]), "{name} at {width}: {problem}");
+        assert_eq!(
+            browser.horizontal_overflow().await,
+            0,
+            "{name} scrolls sideways at {width}"
+        );
+        for (script, problem) in [
+            (FIND_UNLABELLED, "controls without a label"),
+            (FIND_CLIPPED, "text is cut off"),
+        ] {
+            assert_eq!(
+                browser.script(script).await,
+                json!([]),
+                "{name} at {width}: {problem}"
+            );
         }
     }
     browser.set_width(SCREEN_WIDTHS[0]).await;
@@ -126,15 +168,34 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
         sessions.push(kazoo.connect_client(&worker).await);
         for name in ["billing", "index", "cache-of-thumbnails", "migrations"] {
             let object = format!("{worker} {name}");
-            kazoo.create(&worker, &object, "Lock", &lock(name), json!({})).await;
+            kazoo
+                .create(&worker, &object, "Lock", &lock(name), json!({}))
+                .await;
         }
         kazoo
-            .create(&worker, &format!("{worker} pool"), "Semaphore", "/app/pool", json!({"leases": 2}))
+            .create(
+                &worker,
+                &format!("{worker} pool"),
+                "Semaphore",
+                "/app/pool",
+                json!({"leases": 2}),
+            )
             .await;
-        kazoo.create(&worker, &format!("{worker} leader"), "Election", "/app/leader", json!({})).await;
+        kazoo
+            .create(
+                &worker,
+                &format!("{worker} leader"),
+                "Election",
+                "/app/leader",
+                json!({}),
+            )
+            .await;
     }
     let objects = |name: &str, workers: &[u32]| -> Vec<String> {
-        workers.iter().map(|worker| format!("worker-{worker} {name}")).collect()
+        workers
+            .iter()
+            .map(|worker| format!("worker-{worker} {name}"))
+            .collect()
     };
     for (name, path, workers) in [
         ("billing", lock("billing"), vec![1, 2, 3, 4, 5, 6]),
@@ -143,23 +204,44 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
         ("leader", "/app/leader".to_owned(), vec![4, 6]),
     ] {
         let objects = objects(name, &workers);
-        kazoo.queue_up(&observer, &path, &objects.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        kazoo
+            .queue_up(
+                &observer,
+                &path,
+                &objects.iter().map(String::as_str).collect::<Vec<_>>(),
+            )
+            .await;
     }
     for object in objects("pool", &[1, 2]) {
         kazoo.hold(&object).await;
     }
-    for (object, kind, path) in [("mail", "LockingQueue", "/jobs/mail"), ("thumbs", "Queue", "/jobs/thumbs")]
-    {
-        kazoo.create("worker-1", object, kind, path, json!({})).await;
+    for (object, kind, path) in [
+        ("mail", "LockingQueue", "/jobs/mail"),
+        ("thumbs", "Queue", "/jobs/thumbs"),
+    ] {
+        kazoo
+            .create("worker-1", object, kind, path, json!({}))
+            .await;
         for number in 1..=12 {
-            let data =
-                format!("{{\"id\": {number}, \"template\": \"receipt\", \"to\": \"ana@example.com\"}}");
+            let data = format!(
+                "{{\"id\": {number}, \"template\": \"receipt\", \"to\": \"ana@example.com\"}}"
+            );
             kazoo.put(object, &data).await;
         }
     }
     kazoo.take("mail").await;
-    zookeeper::put(&observer, "/config/services/mail/limits", b"{\"per_minute\": 600, \"burst\": 40}").await;
-    zookeeper::put(&observer, "/config/\u{90ae}\u{4ef6}", "\u{9650}\u{5236}".as_bytes()).await;
+    zookeeper::put(
+        &observer,
+        "/config/services/mail/limits",
+        b"{\"per_minute\": 600, \"burst\": 40}",
+    )
+    .await;
+    zookeeper::put(
+        &observer,
+        "/config/\u{90ae}\u{4ef6}",
+        "\u{9650}\u{5236}".as_bytes(),
+    )
+    .await;
     let mut items = zookeeper::wait_for_children(&observer, "/jobs/mail/entries", 12).await;
     (items.swap_remove(3), sessions.swap_remove(0))
 }

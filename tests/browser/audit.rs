@@ -27,7 +27,10 @@ async fn release(
     let data = br#"{"owner":"billing-7","since":"03:12"}"#;
     create_sequential(client, &PERSISTENT_SEQUENTIAL, &format!("{lock}/m-"), data).await;
     let holder = console.wait_for_holder(lock).await;
-    let plan = console.plan(&Action::Release(Target::from(&holder))).await.unwrap();
+    let plan = console
+        .plan(&Action::Release(Target::from(&holder)))
+        .await
+        .unwrap();
     let request = ExecuteRequest {
         reason: reason.to_owned(),
         idempotency_key: plan.digest[..32].to_owned(),
@@ -57,9 +60,22 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         zookeeper::put(&client, &format!("/billing/locks/{lock}"), b"").await;
     }
     let reason = "held by a worker that was stopped\r\n<b>at three</b>";
-    let first = release(console, &client, "/billing/locks/invoices", reason, Some("OPS-4711")).await;
-    let second =
-        release(console, &client, "/billing/locks/dunning", "stuck since the deployment", None).await;
+    let first = release(
+        console,
+        &client,
+        "/billing/locks/invoices",
+        reason,
+        Some("OPS-4711"),
+    )
+    .await;
+    let second = release(
+        console,
+        &client,
+        "/billing/locks/dunning",
+        "stuck since the deployment",
+        None,
+    )
+    .await;
     let refused = console.delete("/recipes/none").await;
     assert_eq!(refused.status, 404);
 
@@ -67,41 +83,81 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser.wait_for_count(ROW, 4).await;
     let outcomes = browser.attributes(ROW, "data-outcome").await;
     assert_eq!(outcomes, ["refused", "done", "done", "done"]);
-    let texts = ["OPS-4711", "held by a worker", "Release", "Recipes", "loopback", "refused"];
+    let texts = [
+        "OPS-4711",
+        "held by a worker",
+        "Release",
+        "Recipes",
+        "loopback",
+        "refused",
+    ];
     browser.wait_for_texts("main", &texts).await;
     check_appearance(&browser, "audit").await;
 
     browser.fill("filter", "ops-4711").await;
     browser.wait_for_attributes(ROW, "data-id", &[&first]).await;
     browser.press_key(Key::Escape).await;
-    browser.click_selector(".audit-filters .segment:nth-child(3)").await;
-    browser.wait_for_attributes(ROW, "data-outcome", &["refused"]).await;
+    browser
+        .click_selector(".audit-filters .segment:nth-child(3)")
+        .await;
+    browser
+        .wait_for_attributes(ROW, "data-outcome", &["refused"])
+        .await;
     let address = browser.script("return location.search").await;
     assert_eq!(address, json!("?outcome=refused"));
-    open_screen(&browser, console, &format!("audit?kind=release&path={}", encode_query("/billing/locks")))
+    open_screen(
+        &browser,
+        console,
+        &format!("audit?kind=release&path={}", encode_query("/billing/locks")),
+    )
+    .await;
+    browser
+        .wait_for_attributes(ROW, "data-id", &[&second, &first])
         .await;
-    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
     browser.click("audit-chip-path").await;
-    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
+    browser
+        .wait_for_attributes(ROW, "data-id", &[&second, &first])
+        .await;
     open_screen(&browser, console, "audit?to=2020-01-01").await;
     browser.wait_for_text("main", "No results").await;
 
     open_screen(&browser, console, "audit?kind=release").await;
-    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
+    browser
+        .wait_for_attributes(ROW, "data-id", &[&second, &first])
+        .await;
     browser.type_keys(&format!("jj{}", Key::Enter)).await;
     browser.wait_for_attribute(ENTRY, "data-id", &first).await;
-    browser.wait_for_texts(ENTRY, &["OPS-4711", "Delete", "/billing/locks/invoices", "billing-7"]).await;
-    let details = browser.wait_for_texts(ENTRY, &["czxid", "Before the action", "started", "finished"]).await;
-    assert!(details.contains("<b>at three</b>"), "the reason is shown as text: {details}");
+    browser
+        .wait_for_texts(
+            ENTRY,
+            &["OPS-4711", "Delete", "/billing/locks/invoices", "billing-7"],
+        )
+        .await;
+    let details = browser
+        .wait_for_texts(
+            ENTRY,
+            &["czxid", "Before the action", "started", "finished"],
+        )
+        .await;
+    assert!(
+        details.contains("<b>at three</b>"),
+        "the reason is shown as text: {details}"
+    );
     check_appearance(&browser, "audit-entry").await;
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(ENTRY).await;
 
-    let href = browser.attribute("[data-testid=export-json]", "href").await.unwrap();
+    let href = browser
+        .attribute("[data-testid=export-json]", "href")
+        .await
+        .unwrap();
     let reply = console.get(href.strip_prefix("/api/v1").unwrap()).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     let exported: Vec<AuditEntry> = reply.json();
-    assert!(exported.iter().all(|entry| entry.kind == "release") && exported.len() == 6, "{exported:#?}");
+    assert!(
+        exported.iter().all(|entry| entry.kind == "release") && exported.len() == 6,
+        "{exported:#?}"
+    );
     assert_eq!(exported[0].cluster, CLUSTER);
     browser.close().await;
 }

@@ -14,70 +14,138 @@ use crate::helpers::{open_screen, row_selector};
 async fn private_znodes_are_locked_without_invented_values() {
     // Without `dump`, the owners are unknown.
     let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
-    let fixture = Fixture::start_with(Options { extra, ..zookeeper::options() }, "").await;
+    let fixture = Fixture::start_with(
+        Options {
+            extra,
+            ..zookeeper::options()
+        },
+        "",
+    )
+    .await;
     let (console, browser) = (&fixture.console, Browser::start().await);
     let client = private::client(&fixture.zookeeper.connect()).await;
     for directory in ["/app/lock", "/app/queue"] {
         zookeeper::put(&client, directory, b"").await;
     }
-    client.create("/app/secret", b"hidden", &private::options(CreateMode::Persistent)).await.unwrap();
+    client
+        .create(
+            "/app/secret",
+            b"hidden",
+            &private::options(CreateMode::Persistent),
+        )
+        .await
+        .unwrap();
     for _ in 0..2 {
-        private::contend(&client, "/app/lock", &private::options(CreateMode::EphemeralSequential)).await;
+        private::contend(
+            &client,
+            "/app/lock",
+            &private::options(CreateMode::EphemeralSequential),
+        )
+        .await;
         let item = private::options(CreateMode::PersistentSequential);
         create_sequential(&client, &item, "/app/queue/entry-100-", b"hidden").await;
     }
 
     open_screen(&browser, console, "tree?path=/app/secret").await;
-    browser.wait_for_text(&row_selector("tree", "/app/secret"), "no read access").await;
-    let panel = browser.wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds").await;
-    assert!(!panel.contains("persistent") && !panel.contains("1970") && !panel.contains("0 B"), "{panel}");
+    browser
+        .wait_for_text(&row_selector("tree", "/app/secret"), "no read access")
+        .await;
+    let panel = browser
+        .wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds")
+        .await;
+    assert!(
+        !panel.contains("persistent") && !panel.contains("1970") && !panel.contains("0 B"),
+        "{panel}"
+    );
     check_appearance(&browser, "private-znode").await;
 
     open_screen(&browser, console, "tree?path=/app").await;
-    let row = browser.wait_for_text(&row_selector("child", "/app/secret"), "no read access").await;
-    assert!(!row.contains(|character: char| character.is_ascii_digit()), "{row}");
+    let row = browser
+        .wait_for_text(&row_selector("child", "/app/secret"), "no read access")
+        .await;
+    assert!(
+        !row.contains(|character: char| character.is_ascii_digit()),
+        "{row}"
+    );
     check_appearance(&browser, "private-child").await;
 
     open_screen(&browser, console, "lock?path=/app/lock").await;
-    browser.wait_for_texts("[data-testid=holder]", &["owner unknown", "no read access"]).await;
-    browser.wait_for_texts("[data-testid=waiter]", &["owner unknown", "≥"]).await;
+    browser
+        .wait_for_texts("[data-testid=holder]", &["owner unknown", "no read access"])
+        .await;
+    browser
+        .wait_for_texts("[data-testid=waiter]", &["owner unknown", "≥"])
+        .await;
     check_appearance(&browser, "private-lock").await;
 
     open_screen(&browser, console, "queue?path=/app/queue").await;
-    let row = browser.wait_for_texts("[data-testid=item-row]", &["no read access", "≥"]).await;
+    let row = browser
+        .wait_for_texts("[data-testid=item-row]", &["no read access", "≥"])
+        .await;
     assert!(!row.contains("0 B"), "{row}");
     check_appearance(&browser, "private-queue").await;
 
     open_screen(&browser, console, "overview").await;
-    browser.wait_for_text("[data-testid=blind-spots]", "not allowed to read some znodes").await;
+    browser
+        .wait_for_text(
+            "[data-testid=blind-spots]",
+            "not allowed to read some znodes",
+        )
+        .await;
     check_appearance(&browser, "private-overview").await;
     browser.close().await;
 
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
-    assert!(locks.contains("owner unknown") && locks.contains("not allowed to read some znodes"), "{locks}");
+    assert!(
+        locks.contains("owner unknown") && locks.contains("not allowed to read some znodes"),
+        "{locks}"
+    );
 }
 
 #[tokio::test]
 async fn fallback_is_shown_with_the_age_of_its_scan() {
-    let manager = "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
-    let fixture =
-        Fixture::start_with(Options { java: vec![manager.to_owned()], ..zookeeper::options() }, "").await;
+    let manager =
+        "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
+    let fixture = Fixture::start_with(
+        Options {
+            java: vec![manager.to_owned()],
+            ..zookeeper::options()
+        },
+        "",
+    )
+    .await;
     let (console, browser) = (&fixture.console, Browser::start().await);
 
     open_screen(&browser, console, "locks").await;
-    browser.wait_for_texts("[data-testid=fallback]", &["scan", "s old"]).await;
-    browser.wait_for_text("[data-testid=blind-spots]", "next scan").await;
+    browser
+        .wait_for_texts("[data-testid=fallback]", &["scan", "s old"])
+        .await;
+    browser
+        .wait_for_text("[data-testid=blind-spots]", "next scan")
+        .await;
     check_appearance(&browser, "fallback").await;
     browser.click("fallback").await;
     browser
-        .wait_for_texts("[data-testid=fallback-dialog]", &["WatchManagerOptimized", "The last scan is"])
+        .wait_for_texts(
+            "[data-testid=fallback-dialog]",
+            &["WatchManagerOptimized", "The last scan is"],
+        )
         .await;
     check_appearance(&browser, "fallback-dialog").await;
     browser.close().await;
 
-    assert!(console.get("/clusters/test/locks").await.headers.contains_key(SCAN_AGE_HEADER));
+    assert!(
+        console
+            .get("/clusters/test/locks")
+            .await
+            .headers
+            .contains_key(SCAN_AGE_HEADER)
+    );
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
-    assert!(locks.contains("WatchManagerOptimized") && locks.contains("The last scan is"), "{locks}");
+    assert!(
+        locks.contains("WatchManagerOptimized") && locks.contains("The last scan is"),
+        "{locks}"
+    );
 }
 
 #[tokio::test]
@@ -96,7 +164,10 @@ async fn lost_transactions_have_a_banner() {
     std::fs::remove_dir_all(fixture.zookeeper.directory().join("data/version-2")).unwrap();
     fixture.zookeeper.restart().await.unwrap();
     browser
-        .wait_for_texts("[data-testid=rollback]", &["went back to an earlier state", "restart them"])
+        .wait_for_texts(
+            "[data-testid=rollback]",
+            &["went back to an earlier state", "restart them"],
+        )
         .await;
     check_appearance(&browser, "rollback").await;
     browser.close().await;

@@ -6,7 +6,9 @@ use serde_json::json;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows};
+use crate::helpers::{
+    click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows,
+};
 
 const QUEUE: &str = "/bulk/mail";
 const ENTRIES: &str = "/bulk/mail/entries";
@@ -21,7 +23,9 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     let browser = Browser::start().await;
     let observer = fixture.client().await;
     kazoo.connect_client("producer").await;
-    kazoo.create("producer", "mail", "LockingQueue", QUEUE, json!({})).await;
+    kazoo
+        .create("producer", "mail", "LockingQueue", QUEUE, json!({}))
+        .await;
     for data in ["poison one", "good", "poison two", "poison three"] {
         kazoo.put("mail", data).await;
     }
@@ -35,53 +39,97 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.fill("item-filter", "POISON").await;
     wait_for_rows(&browser, "item", &[&items[0], &items[2], &items[3]]).await;
     click_in_row(&browser, "item", &items[0], "item-mark").await;
-    browser.wait_for_exact_text("[data-testid=bulk-count]", "1 selected").await;
-    browser.script(&format!("document.querySelector({:?}).focus()", row_selector("item", &items[3]))).await;
+    browser
+        .wait_for_exact_text("[data-testid=bulk-count]", "1 selected")
+        .await;
+    browser
+        .script(&format!(
+            "document.querySelector({:?}).focus()",
+            row_selector("item", &items[3])
+        ))
+        .await;
     browser.type_keys("X").await;
-    browser.wait_for_exact_text("[data-testid=bulk-count]", "3 selected").await;
+    browser
+        .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
+        .await;
 
     browser.click("bulk-dead_letter").await;
-    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .await;
     wait_for_focus(&browser, "[data-testid=bulk-reason]").await;
     check_appearance(&browser, "bulk").await;
     browser.fill("bulk-reason", "they break the worker").await;
-    assert!(!browser.is_enabled("[data-testid=bulk-execute]").await, "the confirmation is missing");
+    assert!(
+        !browser.is_enabled("[data-testid=bulk-execute]").await,
+        "the confirmation is missing"
+    );
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
-    browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
-    browser.wait_for_exact_text("[data-testid=bulk-done]", "3").await;
+    browser
+        .wait_for_attribute(PROGRESS, "data-state", "done")
+        .await;
+    browser
+        .wait_for_exact_text("[data-testid=bulk-done]", "3")
+        .await;
     assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
     check_appearance(&browser, "bulk-done").await;
     browser.click("bulk-close").await;
     browser.wait_until_gone(DIALOG).await;
-    assert_eq!(zookeeper::wait_for_children(&observer, ENTRIES, 1).await, [items[1].as_str()]);
+    assert_eq!(
+        zookeeper::wait_for_children(&observer, ENTRIES, 1).await,
+        [items[1].as_str()]
+    );
 
-    open_screen(&browser, &fixture.console, &format!("queue?path={DEAD_LETTERS}")).await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        &format!("queue?path={DEAD_LETTERS}"),
+    )
+    .await;
     browser.wait_for_count("[data-testid=item-row]", 3).await;
     let letters = row_paths(&browser, "item").await;
     let first = row_selector("item", &letters[0]);
     let preview = browser.text(&format!("{first} .c-preview")).await;
     assert_eq!(preview, "they break the worker");
     browser.click_selector(&format!("{first} .c-name")).await;
-    browser.wait_for_text("[data-testid=letter]", &items[0]).await;
+    browser
+        .wait_for_text("[data-testid=letter]", &items[0])
+        .await;
 
     check_appearance(&browser, "letters").await;
     browser.click("mark-all").await;
-    browser.wait_for_exact_text("[data-testid=bulk-count]", "3 selected").await;
+    browser
+        .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
+        .await;
     browser.click("bulk-replay").await;
-    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .await;
     browser.fill("bulk-reason", "the worker is fixed").await;
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
-    browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
-    browser.wait_for_exact_text("[data-testid=bulk-done]", "3").await;
+    browser
+        .wait_for_attribute(PROGRESS, "data-state", "done")
+        .await;
+    browser
+        .wait_for_exact_text("[data-testid=bulk-done]", "3")
+        .await;
     let mut replayed = Vec::new();
     for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
-        let data = observer.get_data(&format!("{ENTRIES}/{name}")).await.unwrap().0;
+        let data = observer
+            .get_data(&format!("{ENTRIES}/{name}"))
+            .await
+            .unwrap()
+            .0;
         replayed.push(String::from_utf8(data).unwrap());
     }
     replayed.sort();
-    assert_eq!(replayed, ["good", "poison one", "poison three", "poison two"], "every item exists once");
+    assert_eq!(
+        replayed,
+        ["good", "poison one", "poison three", "poison two"],
+        "every item exists once"
+    );
     browser.close().await;
 }
 
@@ -91,19 +139,36 @@ async fn running_bulk_is_shown_after_page_reload() {
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let (console, queue) = (&fixture.console, "/bulk/long");
-    zookeeper::create_children(&fixture.client().await, queue, "entry-100-0000", 200, b"a letter").await;
+    zookeeper::create_children(
+        &fixture.client().await,
+        queue,
+        "entry-100-0000",
+        200,
+        b"a letter",
+    )
+    .await;
     console.wait_for_items(queue, 200).await;
     let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
     let plan = console.plan_bulk(&request).await.unwrap();
     console.arm_failpoint("batch", 1);
-    console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "reload")).await.unwrap();
+    console
+        .start_bulk(
+            &plan.digest,
+            &confirmation(&plan.confirm.expected, "reload"),
+        )
+        .await
+        .unwrap();
     console.wait_for_failpoint().await;
     open_screen(&browser, console, "queues").await;
     browser.click("toast-lead").await;
-    browser.wait_for_attribute(PROGRESS, "data-state", "running").await;
+    browser
+        .wait_for_attribute(PROGRESS, "data-state", "running")
+        .await;
     browser.click("bulk-stop").await;
     browser.wait_for_text(PROGRESS, "Stopping").await;
     console.disarm_failpoint();
-    browser.wait_for_attribute(PROGRESS, "data-state", "stopped").await;
+    browser
+        .wait_for_attribute(PROGRESS, "data-state", "stopped")
+        .await;
     browser.close().await;
 }

@@ -39,7 +39,10 @@ fn lock_path(lock: usize) -> String {
 
 /// Named like a contender of Curator.
 async fn create_contender(client: &Client, lock: usize, number: usize) -> String {
-    let prefix = format!("{}/_c_{number:08x}-0000-4000-8000-000000000000-lock-", lock_path(lock));
+    let prefix = format!(
+        "{}/_c_{number:08x}-0000-4000-8000-000000000000-lock-",
+        lock_path(lock)
+    );
     create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await
 }
 
@@ -55,7 +58,10 @@ const RECORD_HIGHLIGHTS: &str = "
 
 /// A change is highlighted if nothing changed in the 550 ms before it.
 fn expected_highlights(change_times: &[f64]) -> usize {
-    1 + change_times.windows(2).filter(|pair| pair[1] - pair[0] > 550.0).count()
+    1 + change_times
+        .windows(2)
+        .filter(|pair| pair[1] - pair[0] > 550.0)
+        .count()
 }
 
 #[tokio::test]
@@ -64,7 +70,13 @@ async fn only_change_after_pause_is_highlighted() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     let put = async || {
-        create_sequential(&client, &PERSISTENT_SEQUENTIAL, "/calm/queue/entry-100-", b"an item").await
+        create_sequential(
+            &client,
+            &PERSISTENT_SEQUENTIAL,
+            "/calm/queue/entry-100-",
+            b"an item",
+        )
+        .await
     };
     zookeeper::put(&client, "/calm/queue", b"").await;
     put().await;
@@ -72,7 +84,11 @@ async fn only_change_after_pause_is_highlighted() {
     browser.find(&row_selector("queue", "/calm/queue")).await;
     browser.script(RECORD_HIGHLIGHTS).await;
     let read_changes = async |depth: &str| {
-        browser.wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| text.trim() == depth).await;
+        browser
+            .wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| {
+                text.trim() == depth
+            })
+            .await;
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         browser
             .script_as::<(Vec<f64>, usize)>(
@@ -97,7 +113,11 @@ async fn only_change_after_pause_is_highlighted() {
     );
     put().await;
     let (_, total) = read_changes("22").await;
-    assert_eq!(total, highlights + 1, "a change after a pause is highlighted");
+    assert_eq!(
+        total,
+        highlights + 1,
+        "a change after a pause is highlighted"
+    );
     browser.close().await;
 }
 
@@ -123,7 +143,10 @@ async fn busy_list_is_reordered_once_a_second() {
             .map(|lock| create_contender(&client, lock, LOCKS + round));
         let created = join_all(creations).await;
         let deletions = waiting.iter().map(|waiter| client.delete(waiter, None));
-        assert!(join_all(deletions).await.iter().all(Result::is_ok), "waiters are deleted");
+        assert!(
+            join_all(deletions).await.iter().all(Result::is_ok),
+            "waiters are deleted"
+        );
         waiting = created;
         if started.elapsed() > CHANGE_TIME {
             break;
@@ -145,9 +168,15 @@ async fn busy_list_is_reordered_once_a_second() {
 
     let reorder_times: Vec<f64> = browser.script_as("return window.busy.reorderTimes").await;
     let max_new: u64 = browser.script_as("return window.busy.max_new").await;
-    assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new), "{max_new} new rows in one frame");
+    assert!(
+        (1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new),
+        "{max_new} new rows in one frame"
+    );
     // Count changes within half a second as one.
-    let reorderings = 1 + reorder_times.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
+    let reorderings = 1 + reorder_times
+        .windows(2)
+        .filter(|pair| pair[1] - pair[0] > 500.0)
+        .count();
     // A late frame splits one reordering into two, and a slow browser is still at work after the last change.
     let browser_seconds = (reorder_times[reorder_times.len() - 1] - reorder_times[0]) / 1_000.0;
     assert!(

@@ -6,7 +6,8 @@ use harness::{Console, TIMEOUT};
 
 use crate::FIXTURE;
 use crate::helpers::{
-    CONNECTION_STATE, EXECUTE, PLAN_DIALOG, close_plan, open_screen, plan_text, row_selector, wait_until_live,
+    CONNECTION_STATE, EXECUTE, PLAN_DIALOG, close_plan, open_screen, plan_text, row_selector,
+    wait_until_live,
 };
 
 const LOCK: &str = "/connection/lock";
@@ -21,25 +22,47 @@ async fn lost_connection_is_shown_and_recovers() {
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;
     console.wait_until_live(TIMEOUT).await;
-    let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
+    let session = kazoo
+        .queue_for_lock(&observer, LOCK, &["ann", "bob"])
+        .await
+        .remove(0);
     open_screen(&browser, &console, "locks?q=/connection/").await;
-    let button = format!("{} [data-testid=release-button]", row_selector("lock", LOCK));
+    let button = format!(
+        "{} [data-testid=release-button]",
+        row_selector("lock", LOCK)
+    );
     browser.wait_until_enabled(&button, true).await;
 
     // ZooKeeper is unreachable.
     proxy.cut();
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "stale").await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "stale")
+        .await;
     browser.wait_until_enabled(&button, false).await;
-    let reason =
-        browser.attribute(&format!("{} .action", row_selector("lock", LOCK)), "title").await.unwrap();
-    assert!(reason.starts_with("Not available while the connection is “stale"), "{reason}");
+    let reason = browser
+        .attribute(&format!("{} .action", row_selector("lock", LOCK)), "title")
+        .await
+        .unwrap();
+    assert!(
+        reason.starts_with("Not available while the connection is “stale"),
+        "{reason}"
+    );
     let shown = browser.text(&row_selector("lock", LOCK)).await;
-    assert!(shown.contains("ann") && shown.contains("bob"), "the last known state is still shown: {shown}");
-    assert_eq!(browser.count(".app.stale").await, 1, "the page is marked as stale");
+    assert!(
+        shown.contains("ann") && shown.contains("bob"),
+        "the last known state is still shown: {shown}"
+    );
+    assert_eq!(
+        browser.count(".app.stale").await,
+        1,
+        "the page is marked as stale"
+    );
     kazoo.release("ann").await.unwrap();
     proxy.heal();
     wait_until_live(&browser).await;
-    browser.wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", LOCK)), "bob").await;
+    browser
+        .wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", LOCK)), "bob")
+        .await;
     browser.wait_until_enabled(&button, true).await;
 
     // An open plan dialog is disabled too.
@@ -52,18 +75,27 @@ async fn lost_connection_is_shown_and_recovers() {
     browser.wait_until_enabled(EXECUTE, true).await;
     proxy.cut();
     browser.wait_until_enabled(EXECUTE, false).await;
-    browser.wait_for_text(PLAN_DIALOG, "Not available while the connection is").await;
+    browser
+        .wait_for_text(PLAN_DIALOG, "Not available while the connection is")
+        .await;
     proxy.heal();
     browser.wait_until_enabled(EXECUTE, true).await;
     close_plan(&browser).await;
 
     // The console is down.
     console.kill();
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "lost").await;
-    browser.wait_for_text(CONNECTION_STATE, "disconnected · stale").await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "lost")
+        .await;
+    browser
+        .wait_for_text(CONNECTION_STATE, "disconnected · stale")
+        .await;
     browser.wait_until_enabled(&button, false).await;
     assert!(
-        browser.text(&row_selector("lock", LOCK)).await.contains("bob"),
+        browser
+            .text(&row_selector("lock", LOCK))
+            .await
+            .contains("bob"),
         "the last known state is still shown"
     );
     console.restart().await;
@@ -74,7 +106,9 @@ async fn lost_connection_is_shown_and_recovers() {
 
     // The network is down.
     browser.set_offline(true).await;
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "offline").await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "offline")
+        .await;
     browser.wait_until_enabled(&button, false).await;
     browser.set_offline(false).await;
     wait_until_live(&browser).await;

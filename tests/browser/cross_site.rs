@@ -81,20 +81,41 @@ const SAME_ORIGIN_REQUESTS: &str = "
 async fn dns_rebinding_is_refused() {
     let fixture = FIXTURE.get().await;
     let names = ["evil.test", "127.0.0.1.evil.test", "localhost.evil.test"];
-    let options = BrowserOptions { local_hostnames: &names, ..BrowserOptions::default() };
+    let options = BrowserOptions {
+        local_hostnames: &names,
+        ..BrowserOptions::default()
+    };
     let browser = Browser::start_with(options).await;
     let port = fixture.console.address().rsplit_once(':').unwrap().1;
     for name in names {
-        for path in ["/", "/c/test/locks", "/login", "/api/v1/clusters", "/healthz", "/metrics", "/nowhere"] {
+        for path in [
+            "/",
+            "/c/test/locks",
+            "/login",
+            "/api/v1/clusters",
+            "/healthz",
+            "/metrics",
+            "/nowhere",
+        ] {
             browser.open(&format!("http://{name}:{port}{path}")).await;
-            let status =
-                browser.script("return performance.getEntriesByType('navigation')[0].responseStatus").await;
+            let status = browser
+                .script("return performance.getEntriesByType('navigation')[0].responseStatus")
+                .await;
             assert_eq!(status, json!(421), "{name}{path}");
-            let shown: String = browser.script_as("return document.documentElement.outerHTML").await;
-            assert!(shown.contains("foreign_host") && !shown.contains(name), "nothing is served: {shown}");
+            let shown: String = browser
+                .script_as("return document.documentElement.outerHTML")
+                .await;
+            assert!(
+                shown.contains("foreign_host") && !shown.contains(name),
+                "nothing is served: {shown}"
+            );
         }
         // For the browser this is a same-origin request.
-        assert_eq!(browser.async_script(SAME_ORIGIN_REQUESTS).await, json!([421, 421, "refused"]), "{name}");
+        assert_eq!(
+            browser.async_script(SAME_ORIGIN_REQUESTS).await,
+            json!([421, 421, "refused"]),
+            "{name}"
+        );
     }
     // The right name still works in this browser.
     browser.clear_console_errors().await;
@@ -110,49 +131,75 @@ async fn malicious_page_cannot_use_operator_session() {
     let console = &fixture.console;
     let kazoo = fixture.kazoo().await;
     let names = ["*.example.test", "evil.test"];
-    let options = BrowserOptions { local_hostnames: &names, record_network: true };
+    let options = BrowserOptions {
+        local_hostnames: &names,
+        record_network: true,
+    };
     let browser = Browser::start_with(options).await;
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
-    let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);
+    let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1)
+        .await
+        .remove(0);
     let site = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
 
     let [bob, eve] = console.sign_in_each(["bob", "eve"]).await;
     let port = console.address().rsplit_once(':').unwrap().1.to_owned();
     // A subdomain gets the cookies of its siblings, and another port gets those of the same address.
     for (host, pages) in [
-        ("console.example.test", vec!["a.example.test", "console.example.test", "evil.test"]),
+        (
+            "console.example.test",
+            vec!["a.example.test", "console.example.test", "evil.test"],
+        ),
         ("127.0.0.1", vec!["127.0.0.1", "localhost", "evil.test"]),
     ] {
         let base = format!("http://{host}:{port}");
-        browser.open(&format!("{base}/login?back=/c/test/locks")).await;
+        browser
+            .open(&format!("{base}/login?back=/c/test/locks"))
+            .await;
         sign_in(&browser, "ann").await;
         for page in pages {
             let what = format!("{page} against {host}");
-            let release = Action::Release((&eve.wait_for_holder("/app/locks/billing").await).into());
+            let release =
+                Action::Release((&eve.wait_for_holder("/app/locks/billing").await).into());
             let digest = eve.plan(&release).await.unwrap().digest;
             browser.network_events().await;
             browser.open(&site.url(page)).await;
-            let attack = format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
+            let attack =
+                format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
             let results = browser.async_script(&attack).await;
             short_pause().await;
             assert!(results.is_object(), "{what}: {results}");
             for (name, result) in results.as_object().unwrap() {
                 let result = result.as_str().unwrap();
                 assert!(
-                    ["no response", "opaque", "refused", "blocked", "none", "true"].contains(&result),
+                    [
+                        "no response",
+                        "opaque",
+                        "refused",
+                        "blocked",
+                        "none",
+                        "true"
+                    ]
+                    .contains(&result),
                     "{what}: {name}: {result}"
                 );
             }
             assert_unharmed(&bob, &browser, &base, &what).await;
             let holders = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await;
             assert_eq!(holders, std::slice::from_ref(&holder), "{what}");
-            assert!(count_posts(&browser, &base).await > 8, "{what}: the requests were sent");
+            assert!(
+                count_posts(&browser, &base).await > 8,
+                "{what}: the requests were sent"
+            );
         }
         browser.clear_console_errors().await;
     }
     let received = site.received_requests().join("\n");
-    assert!(received.contains("zooscope-"), "the browser sends the cookie to other ports of the same host");
+    assert!(
+        received.contains("zooscope-"),
+        "the browser sends the cookie to other ports of the same host"
+    );
     for host in ["console.example.test", "127.0.0.1"] {
         let referer = format!("referer\": \"http://{host}:{port}");
         assert!(!received.to_lowercase().contains(&referer), "{received}");
@@ -175,7 +222,9 @@ async fn count_posts(browser: &Browser, base: &str) -> usize {
     let events = browser.network_events().await;
     let posts = events.iter().filter(|event| {
         event["method"] == "Network.requestWillBeSent"
-            && event["params"]["request"]["url"].as_str().is_some_and(|url| url.starts_with(base))
+            && event["params"]["request"]["url"]
+                .as_str()
+                .is_some_and(|url| url.starts_with(base))
             && event["params"]["request"]["method"] == "POST"
     });
     posts.count()

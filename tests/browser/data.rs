@@ -55,7 +55,8 @@ async fn data_is_decoded_and_loaded_in_parts() {
     }
     let console = &fixture.console;
     console.wait_for_znode("/data/chinese").await;
-    let open = async |name: &str| open_screen(&browser, console, &format!("tree?path=/data/{name}")).await;
+    let open =
+        async |name: &str| open_screen(&browser, console, &format!("tree?path=/data/{name}")).await;
 
     open("gzip").await;
     browser.wait_for_text(DATA, "  \"max_batch\": 500").await;
@@ -70,17 +71,23 @@ async fn data_is_decoded_and_loaded_in_parts() {
 
     open("long").await;
     browser.wait_for_text(REST, "Only the beginning").await;
-    let is_complete = format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
+    let is_complete =
+        format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
     assert_eq!(browser.script(&is_complete).await, false);
     browser.click("show-more").await;
     browser.wait_for_script(&is_complete, json!(true)).await;
-    let link = browser.attribute("[data-testid=download]", "href").await.unwrap();
+    let link = browser
+        .attribute("[data-testid=download]", "href")
+        .await
+        .unwrap();
     let download = console.get(link.trim_start_matches("/api/v1")).await;
     assert!(download.text == long, "{}", download.text.len());
 
     console.assert_no_panic();
     open("chinese").await;
-    browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
+    browser
+        .click_selector("[data-testid=charset] option[value=GB18030]")
+        .await;
     browser.wait_for_exact_text(DATA, "中文").await;
     browser.close().await;
 }
@@ -100,13 +107,27 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
     browser.wait_for_text(dialog, "3 znodes, 8 B").await;
     let url = "/api/v1/clusters/test/export?path=/app";
     let command = format!("curl -fsSOJ '{}'", fixture.console.url(url));
-    assert!(browser.text(dialog).await.contains(&command), "{}", browser.text(dialog).await);
+    assert!(
+        browser.text(dialog).await.contains(&command),
+        "{}",
+        browser.text(dialog).await
+    );
     assert_eq!(
-        browser.attribute("[data-testid=export-download]", "href").await,
+        browser
+            .attribute("[data-testid=export-download]", "href")
+            .await,
         Some(format!("{}{url}", harness::reverse_proxy::base_path()))
     );
     let url = url.trim_start_matches("/api/v1");
-    let file = fixture.console.request("GET", url).send().await.unwrap().bytes().await.unwrap();
+    let file = fixture
+        .console
+        .request("GET", url)
+        .send()
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap();
     let mut lines = String::new();
     GzDecoder::new(&*file).read_to_string(&mut lines).unwrap();
     assert_eq!(lines.lines().count(), 5);

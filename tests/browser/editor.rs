@@ -20,7 +20,11 @@ const CONFLICT: &str = "[data-testid=editor-conflict]";
 pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl AsRef<[u8]>) {
     eventually("the data is saved", TIMEOUT, async || {
         let data = client.get_data(path).await.unwrap().0;
-        if data == expected.as_ref() { Ok(()) } else { Err(String::from_utf8_lossy(&data).into_owned()) }
+        if data == expected.as_ref() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&data).into_owned())
+        }
     })
     .await;
 }
@@ -45,10 +49,17 @@ async fn changes_of_two_users_are_merged() {
     // Another user saves first.
     let target = fixture.console.wait_for_target(PATH).await;
     let data = Bytes(json(500, 5, 3000).into_bytes());
-    fixture.console.execute_action(&Action::SetData(SetData { target, data })).await;
+    fixture
+        .console
+        .execute_action(&Action::SetData(SetData { target, data }))
+        .await;
     let expected = "saved version 1 while you were editing version 0";
     browser.wait_for_text(CONFLICT, expected).await;
-    assert_eq!(browser.count("[data-testid=use-yours]").await, 1, "one line was changed by both");
+    assert_eq!(
+        browser.count("[data-testid=use-yours]").await,
+        1,
+        "one line was changed by both"
+    );
     assert!(!browser.is_enabled(REVIEW).await, "no version is chosen");
     check_appearance(&browser, "editor-conflict").await;
 
@@ -73,16 +84,29 @@ async fn unsaved_text_is_not_lost() {
     open_screen(&browser, &fixture.console, "tree?path=/unsaved/one").await;
     browser.click("edit-button").await;
     browser.fill("editor-text", "my text").await;
-    client.create("/unsaved/one/child", b"", &zookeeper::PERSISTENT).await.unwrap();
-    browser.script("window.confirm = () => { window.asked = true; return false }").await;
-    browser.click_selector(&row_selector("tree", "/unsaved/two")).await;
-    browser.wait_for_script("return window.asked", json!(true)).await;
+    client
+        .create("/unsaved/one/child", b"", &zookeeper::PERSISTENT)
+        .await
+        .unwrap();
+    browser
+        .script("window.confirm = () => { window.asked = true; return false }")
+        .await;
+    browser
+        .click_selector(&row_selector("tree", "/unsaved/two"))
+        .await;
+    browser
+        .wait_for_script("return window.asked", json!(true))
+        .await;
     short_pause().await;
-    let text = browser.script(&format!("return document.querySelector({TEXT:?}).value")).await;
+    let text = browser
+        .script(&format!("return document.querySelector({TEXT:?}).value"))
+        .await;
     assert_eq!(text, "my text");
 
     browser.script("window.confirm = () => true").await;
-    browser.click_selector(&row_selector("tree", "/unsaved/two")).await;
+    browser
+        .click_selector(&row_selector("tree", "/unsaved/two"))
+        .await;
     browser.wait_until_gone(EDITOR).await;
     browser.close().await;
 }
@@ -96,7 +120,9 @@ async fn character_set_does_not_damage_edited_bytes() {
     zookeeper::put(&client, PATH, b"\xd6\xd0").await;
     fixture.console.wait_for_znode(PATH).await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
-    browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
+    browser
+        .click_selector("[data-testid=charset] option[value=GB18030]")
+        .await;
     browser.wait_for_exact_text("pre.data", "中").await;
     browser.click("edit-button").await;
     browser.find(TEXT).await;

@@ -24,25 +24,39 @@ async fn events_are_filtered_and_paused() {
     wait_for_newest(&browser, "/events/a", "deleted").await;
 
     browser.fill("filter", "path:/events/** type:deleted").await;
-    browser.wait_for_attributes("[data-testid=event-row]", "data-kind", &["deleted"]).await;
-    browser.wait_for_attribute(".segments .segment:nth-child(3)", "aria-pressed", "true").await;
-    browser.click_selector(".segments .segment:nth-child(1)").await;
+    browser
+        .wait_for_attributes("[data-testid=event-row]", "data-kind", &["deleted"])
+        .await;
+    browser
+        .wait_for_attribute(".segments .segment:nth-child(3)", "aria-pressed", "true")
+        .await;
+    browser
+        .click_selector(".segments .segment:nth-child(1)")
+        .await;
     wait_for_newest(&browser, "/events/a", "deleted").await;
     assert!(browser.count("[data-testid=event-row]").await >= 3);
-    browser.fill("filter", "path:/events/** type:exploded").await;
-    browser.wait_for_text("main", "Not understood: type:exploded").await;
+    browser
+        .fill("filter", "path:/events/** type:exploded")
+        .await;
+    browser
+        .wait_for_text("main", "Not understood: type:exploded")
+        .await;
     browser.fill("filter", "path:/events/**").await;
     wait_for_newest(&browser, "/events/a", "deleted").await;
 
     // While paused, the list doesn't move, and new events that match the filter are counted.
     browser.click("pause-button").await;
-    browser.wait_for_attribute("[data-testid=pause-button]", "aria-pressed", "true").await;
+    browser
+        .wait_for_attribute("[data-testid=pause-button]", "aria-pressed", "true")
+        .await;
     let before = row_paths(&browser, "event").await;
     for number in 0..5 {
         zookeeper::put(&client, &format!("/events/new-{number}"), b"").await;
         zookeeper::put(&client, &format!("/eventless/new-{number}"), b"").await;
     }
-    browser.wait_for_exact_text(NEW_EVENTS, "5 new events").await;
+    browser
+        .wait_for_exact_text(NEW_EVENTS, "5 new events")
+        .await;
     short_pause().await;
     assert_eq!(browser.text(NEW_EVENTS).await, "5 new events");
     assert_eq!(row_paths(&browser, "event").await, before);
@@ -51,7 +65,9 @@ async fn events_are_filtered_and_paused() {
     assert_eq!(browser.text(NEW_EVENTS).await, "");
 
     browser.click_selector("[data-testid=event-row]").await;
-    browser.wait_for_text("[data-testid=node-panel]", "Stat").await;
+    browser
+        .wait_for_text("[data-testid=node-panel]", "Stat")
+        .await;
     assert!(browser.location().await.contains("/events/new-4"));
     browser.close().await;
 }
@@ -69,34 +85,59 @@ async fn change_event_opens_its_diff() {
         client.set_data(PATH, data, None).await.unwrap();
         fixture.console.wait_for_version(PATH, version).await;
     }
-    open_screen(&browser, &fixture.console, "events?q=path:/changes/**%20type:changed").await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        "events?q=path:/changes/**%20type:changed",
+    )
+    .await;
     wait_for_rows(&browser, "event", &[PATH, PATH]).await;
     tab_to(&browser, "[data-testid=event-row]:nth-child(2)").await;
     browser.press_key(Key::Enter).await;
     let is_first_change =
         |text: &str| text.contains("max=1") && text.contains("max=2") && !text.contains("max=3");
-    browser.wait_until_text(CHANGE, "the first change", is_first_change).await;
+    browser
+        .wait_until_text(CHANGE, "the first change", is_first_change)
+        .await;
     browser
         .wait_for("the change is in view", async || {
-            let top = format!("return document.querySelector({CHANGE:?}).getBoundingClientRect().top");
+            let top =
+                format!("return document.querySelector({CHANGE:?}).getBoundingClientRect().top");
             let top = browser.script(&top).await.as_f64().unwrap_or(f64::MAX);
-            if (0.0..900.0).contains(&top) { Ok(()) } else { Err(top) }
+            if (0.0..900.0).contains(&top) {
+                Ok(())
+            } else {
+                Err(top)
+            }
         })
         .await;
 
-    browser.click_selector(&format!("{CHANGE} [data-testid=restore-value]")).await;
+    browser
+        .click_selector(&format!("{CHANGE} [data-testid=restore-value]"))
+        .await;
     confirm_plan(&browser, "the first limit was right", "").await;
     browser.click("plan-close").await;
     assert_eq!(client.get_data(PATH).await.unwrap().0, b"max=1\nmin=0\n");
-    browser.wait_for_text("[data-testid=earlier-values]", "Version 3").await;
+    browser
+        .wait_for_text("[data-testid=earlier-values]", "Version 3")
+        .await;
 
     // The diff stays when the znode is deleted.
     client.delete(PATH, None).await.unwrap();
     let panel = "[data-testid=node-panel]";
     browser.wait_for_text(panel, "Znode not found").await;
-    browser.wait_until_text(CHANGE, "the first change", is_first_change).await;
-    open_screen(&browser, &fixture.console, &format!("tree?path={PATH}&change=1")).await;
-    browser.wait_for_text("[data-testid=change-missing]", "no longer has").await;
+    browser
+        .wait_until_text(CHANGE, "the first change", is_first_change)
+        .await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        &format!("tree?path={PATH}&change=1"),
+    )
+    .await;
+    browser
+        .wait_for_text("[data-testid=change-missing]", "no longer has")
+        .await;
     browser.close().await;
 }
 

@@ -15,16 +15,26 @@ use crate::helpers::{press, wait_until_live};
 async fn link_opens_console_with_warning_and_next_steps() {
     let zookeeper = zookeeper::start(zookeeper::options()).await;
     let browser = Browser::start().await;
-    let command = format!("zooscope serve --listen 127.0.0.1:0 --zookeeper {}", zookeeper.connect());
-    let console = Service::start(&command, &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")]);
+    let command = format!(
+        "zooscope serve --listen 127.0.0.1:0 --zookeeper {}",
+        zookeeper.connect()
+    );
+    let console = Service::start(
+        &command,
+        &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")],
+    );
     browser.open(&console.wait_for_word("?key=", 0).await).await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, "/a/b/c/default/overview");
-    browser.wait_for_text("[data-testid=first-look]", "not encrypted").await;
+    browser
+        .wait_for_text("[data-testid=first-look]", "not encrypted")
+        .await;
     check_appearance(&browser, "first-look").await;
 
     press(&browser, "enable-actions").await;
-    let lines = browser.wait_for_text("[data-testid=config-lines]", "HASH").await;
+    let lines = browser
+        .wait_for_text("[data-testid=config-lines]", "HASH")
+        .await;
     check_appearance(&browser, "enable-actions").await;
     let authority = CertificateAuthority::generate();
     let files = authority.issue_certificate("127.0.0.1");
@@ -32,7 +42,8 @@ async fn link_opens_console_with_warning_and_next_steps() {
         .replace("HASH", Phc::hash(PASSWORD).unwrap().as_str())
         .replace("/etc/zooscope/tls.crt", files.certificate.to_str().unwrap())
         .replace("/etc/zooscope/tls.key", files.key.to_str().unwrap());
-    let (code, output) = run_with_config("check-config", &format!("listen = '0.0.0.0:9180'\n{lines}")).await;
+    let (code, output) =
+        run_with_config("check-config", &format!("listen = '0.0.0.0:9180'\n{lines}")).await;
     assert_eq!(code, Some(0), "{output}");
     browser.close().await;
 }

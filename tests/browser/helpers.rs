@@ -21,12 +21,16 @@ pub(crate) const OUTCOME: &str = "[data-testid=plan-outcome]";
 pub(crate) const PLAN_DIALOG: &str = "[data-testid=plan-dialog]";
 
 pub(crate) async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
-    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/{screen}")))
+        .await;
     wait_until_live(browser).await;
 }
 
 pub(crate) async fn wait_until_live(browser: &Browser) {
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "live").await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "live")
+        .await;
 }
 
 pub(crate) fn row_selector(kind: &str, path: &str) -> String {
@@ -35,23 +39,33 @@ pub(crate) fn row_selector(kind: &str, path: &str) -> String {
 
 /// Clicks an element with this `data-testid` in a row.
 pub(crate) async fn click_in_row(browser: &Browser, kind: &str, path: &str, id: &str) {
-    browser.click_selector(&format!("{} [data-testid={id}]", row_selector(kind, path))).await;
+    browser
+        .click_selector(&format!("{} [data-testid={id}]", row_selector(kind, path)))
+        .await;
 }
 
 /// From top to bottom.
 pub(crate) async fn row_paths(browser: &Browser, kind: &str) -> Vec<String> {
-    browser.attributes(&format!("[data-testid={kind}-row]"), "data-path").await
+    browser
+        .attributes(&format!("[data-testid={kind}-row]"), "data-path")
+        .await
 }
 
 pub(crate) async fn wait_for_rows(browser: &Browser, kind: &str, paths: &[impl AsRef<str>]) {
     let paths: Vec<&str> = paths.iter().map(AsRef::as_ref).collect();
-    browser.wait_for_attributes(&format!("[data-testid={kind}-row]"), "data-path", &paths).await;
+    browser
+        .wait_for_attributes(&format!("[data-testid={kind}-row]"), "data-path", &paths)
+        .await;
 }
 
 /// The text of the plan dialog, including the folded technical details.
 pub(crate) async fn plan_text(browser: &Browser) -> String {
     browser.find_id("plan-reason").await;
-    browser.script_as(&format!("return document.querySelector({PLAN_DIALOG:?}).textContent")).await
+    browser
+        .script_as(&format!(
+            "return document.querySelector({PLAN_DIALOG:?}).textContent"
+        ))
+        .await
 }
 
 /// Fills in the plan dialog, executes the plan, and returns the audit id.
@@ -61,7 +75,9 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
         browser.fill("plan-confirm", confirmation).await;
     }
     browser.click("plan-execute").await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "done")
+        .await;
     browser.text("[data-testid=audit-id]").await
 }
 
@@ -97,7 +113,11 @@ pub(crate) async fn has_focus(browser: &Browser, selector: &str) -> Result<(), S
 }
 
 pub(crate) async fn wait_for_focus(browser: &Browser, selector: &str) {
-    browser.wait_for(&format!("{selector} has the focus"), async || has_focus(browser, selector).await).await;
+    browser
+        .wait_for(&format!("{selector} has the focus"), async || {
+            has_focus(browser, selector).await
+        })
+        .await;
 }
 
 pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
@@ -112,7 +132,9 @@ pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: 
         }
         focused
     };
-    browser.wait_for(&format!("{selector} has the focus"), step).await;
+    browser
+        .wait_for(&format!("{selector} has the focus"), step)
+        .await;
 }
 
 /// Opens the search of the top bar with its shortcut.
@@ -142,11 +164,15 @@ pub(crate) async fn execute_by_keyboard(browser: &Browser, confirmation: &str) {
         type_into(browser, "plan-confirm", confirmation).await;
     }
     press(browser, "plan-execute").await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "done")
+        .await;
 }
 
 pub(crate) async fn close_plan(browser: &Browser) {
-    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
+    browser
+        .click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]"))
+        .await;
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
@@ -165,7 +191,9 @@ pub(crate) async fn start_with_users(config: &str) -> Fixture {
 
 /// Opens a screen, signs in, and waits until the page is live.
 pub(crate) async fn open_as(browser: &Browser, console: &Console, user: &str, screen: &str) {
-    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/{screen}")))
+        .await;
     sign_in(browser, user).await;
     wait_until_live(browser).await;
 }
@@ -175,7 +203,9 @@ pub(crate) async fn sign_in(browser: &Browser, user: &str) {
     // The browser logs the 401 response.
     browser.clear_console_errors().await;
     wait_for_focus(browser, "[data-testid=sign-in-user]").await;
-    browser.type_keys(&format!("{user}{}{PASSWORD}{}", Key::Tab, Key::Enter)).await;
+    browser
+        .type_keys(&format!("{user}{}{PASSWORD}{}", Key::Tab, Key::Enter))
+        .await;
     browser.wait_until_gone(SIGN_IN_FORM).await;
     browser.clear_console_errors().await;
 }

@@ -12,7 +12,9 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{ContentionMap, HistoryStep, IncidentPage};
 
 use crate::appearance::check_appearance;
-use crate::helpers::{CONNECTION_STATE, open_screen, row_selector, wait_for_focus, wait_until_live};
+use crate::helpers::{
+    CONNECTION_STATE, open_screen, row_selector, wait_for_focus, wait_until_live,
+};
 
 const LOCK: &str = "/app/billing";
 
@@ -22,14 +24,22 @@ async fn start() -> (Fixture, Peer, Browser) {
     let fixture = Fixture::start_with(options(), thresholds).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
-    kazoo.queue_for_lock(&fixture.client().await, LOCK, &["ann", "bob"]).await;
+    kazoo
+        .queue_for_lock(&fixture.client().await, LOCK, &["ann", "bob"])
+        .await;
     (fixture, kazoo, browser)
 }
 
 /// Returns a moment at which ann held the lock and bob waited.
 async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let moment = Timestamp(browser.script("return Date.now()").await.as_i64().expect("a time"));
+    let moment = Timestamp(
+        browser
+            .script("return Date.now()")
+            .await
+            .as_i64()
+            .expect("a time"),
+    );
     tokio::time::sleep(Duration::from_secs(1)).await;
     kazoo.release("ann").await.unwrap();
     kazoo.wait_for_state("bob", ObjectState::Holding).await;
@@ -41,21 +51,45 @@ async fn past_is_viewed_by_keyboard() {
     let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
 
-    browser.open(&fixture.console.url(&format!("/c/{CLUSTER}/locks?at={moment}"))).await;
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "past").await;
+    browser
+        .open(
+            &fixture
+                .console
+                .url(&format!("/c/{CLUSTER}/locks?at={moment}")),
+        )
+        .await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "past")
+        .await;
     let row = row_selector("lock", LOCK);
-    browser.wait_for_exact_text(&format!("{row} .c-holder"), "ann").await;
+    browser
+        .wait_for_exact_text(&format!("{row} .c-holder"), "ann")
+        .await;
     assert_eq!(browser.text(&format!("{row} .c-waiters")).await, "1");
-    assert!(!browser.is_enabled(&format!("{row} [data-testid=release-button]")).await);
+    assert!(
+        !browser
+            .is_enabled(&format!("{row} [data-testid=release-button]"))
+            .await
+    );
     let reason = browser.attribute(&format!("{row} .action"), "title").await;
-    assert!(reason.as_ref().is_some_and(|reason| reason.contains("in the past")), "{reason:?}");
+    assert!(
+        reason
+            .as_ref()
+            .is_some_and(|reason| reason.contains("in the past")),
+        "{reason:?}"
+    );
     check_appearance(&browser, "rewind").await;
 
     let step = format!("/clusters/{CLUSTER}/history/step?to=next&at={moment}");
-    fixture.console.wait_for_json(&step, |next: &HistoryStep| next.at.is_some()).await;
+    fixture
+        .console
+        .wait_for_json(&step, |next: &HistoryStep| next.at.is_some())
+        .await;
     for (key, holder) in [("]", "bob"), ("[", "ann")] {
         browser.type_keys(key).await;
-        browser.wait_for_exact_text(&format!("{row} .c-holder"), holder).await;
+        browser
+            .wait_for_exact_text(&format!("{row} .c-holder"), holder)
+            .await;
     }
     assert!(browser.location().await.contains("/locks?at="));
 
@@ -64,11 +98,15 @@ async fn past_is_viewed_by_keyboard() {
     browser.find_id("live-note").await;
     wait_until_live(&browser).await;
     browser.type_keys("gl").await;
-    browser.wait_for_exact_text(&format!("{row} .c-holder"), "ann").await;
+    browser
+        .wait_for_exact_text(&format!("{row} .c-holder"), "ann")
+        .await;
 
     browser.type_keys("l").await;
     wait_until_live(&browser).await;
-    browser.wait_for_exact_text(&format!("{row} .c-holder"), "bob").await;
+    browser
+        .wait_for_exact_text(&format!("{row} .c-holder"), "bob")
+        .await;
     assert_eq!(browser.location().await, format!("/c/{CLUSTER}/locks"));
     assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
     browser.close().await;
@@ -83,14 +121,24 @@ async fn timeline_and_map_show_who_blocked() {
     let map = format!("/clusters/{CLUSTER}/history/contention?from={from}&to={to}&by=lock&limit=9");
     eventually("the waits are recorded", TIMEOUT, async || {
         let map: ContentionMap = fixture.console.get_json(&map).await;
-        if map.rows.iter().any(|row| row.name == LOCK && row.blocked_ms > 0) { Ok(()) } else { Err(map) }
+        if map
+            .rows
+            .iter()
+            .any(|row| row.name == LOCK && row.blocked_ms > 0)
+        {
+            Ok(())
+        } else {
+            Err(map)
+        }
     })
     .await;
 
     let lock = format!("lock?path={}&view=timeline", encode_query(LOCK));
     open_screen(&browser, &fixture.console, &lock).await;
     let headline = "[data-testid=worst-hold]";
-    browser.wait_for_texts(headline, &["ann held this lock for", "1 client waited"]).await;
+    browser
+        .wait_for_texts(headline, &["ann held this lock for", "1 client waited"])
+        .await;
     browser.wait_for_texts(".t-lanes", &["ann", "bob"]).await;
     check_appearance(&browser, "timeline").await;
     open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
@@ -104,7 +152,9 @@ async fn timeline_and_map_show_who_blocked() {
     let chart = format!("{row} [data-testid=map-row]");
     browser.find(&format!("{chart} path")).await;
     check_appearance(&browser, "contention").await;
-    browser.script(&format!("document.querySelector({chart:?}).focus()")).await;
+    browser
+        .script(&format!("document.querySelector({chart:?}).focus()"))
+        .await;
     wait_for_focus(&browser, &chart).await;
     browser
         .wait_for("the arrow keys lead to the waits", async || {
@@ -117,7 +167,9 @@ async fn timeline_and_map_show_who_blocked() {
         })
         .await;
     browser.press_key(Key::Enter).await;
-    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "past").await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "past")
+        .await;
     browser.wait_for_text(&row, "ann").await;
     assert!(browser.location().await.contains("at="));
     browser.close().await;
@@ -128,16 +180,24 @@ async fn long_wait_is_an_incident() {
     let (fixture, _kazoo, browser) = start().await;
     // It opens ten seconds after the wait has become a problem.
     eventually("an incident opens", TIMEOUT * 2, async || {
-        let page: IncidentPage = fixture.console.get_json(&format!("/clusters/{CLUSTER}/incidents")).await;
+        let page: IncidentPage = fixture
+            .console
+            .get_json(&format!("/clusters/{CLUSTER}/incidents"))
+            .await;
         if page.open > 0 { Ok(()) } else { Err(page) }
     })
     .await;
     open_screen(&browser, &fixture.console, "incidents").await;
     let incident = "[data-testid=incident][data-code=waiting_long]";
     browser.wait_for_texts(incident, &["bob", "billing"]).await;
-    assert_eq!(browser.attribute(incident, "data-open").await.as_deref(), Some("true"));
+    assert_eq!(
+        browser.attribute(incident, "data-open").await.as_deref(),
+        Some("true")
+    );
     check_appearance(&browser, "incidents").await;
     browser.click("incident-moment").await;
-    browser.wait_for_text("[data-testid=lock-page]", "bob").await;
+    browser
+        .wait_for_text("[data-testid=lock-page]", "bob")
+        .await;
     browser.close().await;
 }

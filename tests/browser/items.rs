@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, click_in_row, close_plan, confirm_plan, open_screen, plan_text, row_paths,
-    row_selector, session_suffix, wait_for_focus, wait_for_rows,
+    CHANGED, EXECUTE, OUTCOME, click_in_row, close_plan, confirm_plan, open_screen, plan_text,
+    row_paths, row_selector, session_suffix, wait_for_focus, wait_for_rows,
 };
 
 const QUEUE: &str = "/items/mail";
@@ -19,7 +19,9 @@ async fn item_is_added_moved_deleted_and_restored() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;
-    kazoo.create_client("sender", "Queue", QUEUE, json!({})).await;
+    kazoo
+        .create_client("sender", "Queue", QUEUE, json!({}))
+        .await;
     for data in ["first", "second"] {
         kazoo.put("sender", data).await;
     }
@@ -61,14 +63,23 @@ async fn item_is_added_moved_deleted_and_restored() {
     let audit_id = confirm_plan(&browser, "obsolete", &head).await;
     browser.click("plan-close").await;
     browser.wait_until_gone(&row_selector("item", &head)).await;
-    open_screen(&browser, &fixture.console, &format!("audit?id={}", encode_query(&audit_id))).await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        &format!("audit?id={}", encode_query(&audit_id)),
+    )
+    .await;
     browser.click("restore-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "restore").await;
     confirm_plan(&browser, "deleted by mistake", &head).await;
     check_appearance(&browser, "restored").await;
     assert_eq!(browser.count(OUTCOME).await, 1);
-    let restored = observer.get_data(&format!("{QUEUE}/{head}")).await.unwrap().0;
+    let restored = observer
+        .get_data(&format!("{QUEUE}/{head}"))
+        .await
+        .unwrap()
+        .0;
     assert_eq!(restored, b"{\"to\": \"nobody\"}");
     browser.close().await;
 }
@@ -83,34 +94,60 @@ async fn item_is_requeued_unless_taken() {
     let browser = Browser::start().await;
     let observer = fixture.client().await;
     let consumer = kazoo.connect_client("consumer").await;
-    kazoo.create("consumer", "mail", "LockingQueue", LOCKING_QUEUE, json!({})).await;
+    kazoo
+        .create("consumer", "mail", "LockingQueue", LOCKING_QUEUE, json!({}))
+        .await;
     for data in ["one", "two", "three", "four"] {
         kazoo.put("mail", data).await;
     }
     zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
 
     open_screen(&browser, &fixture.console, "queues?q=/requeue/").await;
-    browser.click_selector(&row_selector("queue", LOCKING_QUEUE)).await;
+    browser
+        .click_selector(&row_selector("queue", LOCKING_QUEUE))
+        .await;
     browser.find_id("queue-page").await;
     browser.wait_for_count("[data-testid=item-row]", 4).await;
     let items = row_paths(&browser, "item").await;
     let entries = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
     assert_eq!(items, entries, "in the order that consumers take them");
 
-    browser.click_selector(&row_selector("item", &items[0])).await;
+    browser
+        .click_selector(&row_selector("item", &items[0]))
+        .await;
     browser.wait_for_text("[data-testid=peek]", "one").await;
-    assert_eq!(kazoo.command(json!({"do": "length", "object": "mail"})).await["length"], 4);
+    assert_eq!(
+        kazoo
+            .command(json!({"do": "length", "object": "mail"}))
+            .await["length"],
+        4
+    );
 
     click_in_row(&browser, "item", &items[0], "requeue-button").await;
     let plan = plan_text(&browser).await;
     assert!(plan.contains(&format!("{ENTRIES}/{}", items[0])), "{plan}");
     assert!(!browser.is_enabled(EXECUTE).await, "a reason is missing");
     let confirmations = browser.count("[data-testid=plan-confirm]").await;
-    assert_eq!(confirmations, 0, "requeueing one item needs no confirmation text");
+    assert_eq!(
+        confirmations, 0,
+        "requeueing one item needs no confirmation text"
+    );
     confirm_plan(&browser, "its worker was broken", "").await;
-    let created = browser.text("[data-testid=plan-outcome] a:not([data-testid=audit-id])").await;
-    assert_eq!(observer.get_data(&created).await.unwrap().0, b"one", "the same data");
-    assert!(observer.check_stat(&format!("{ENTRIES}/{}", items[0])).await.unwrap().is_none());
+    let created = browser
+        .text("[data-testid=plan-outcome] a:not([data-testid=audit-id])")
+        .await;
+    assert_eq!(
+        observer.get_data(&created).await.unwrap().0,
+        b"one",
+        "the same data"
+    );
+    assert!(
+        observer
+            .check_stat(&format!("{ENTRIES}/{}", items[0]))
+            .await
+            .unwrap()
+            .is_none()
+    );
     browser.click("plan-close").await;
     let tail = created.rsplit('/').next().unwrap();
     let expected = [items[1].as_str(), &items[2], &items[3], tail];
@@ -129,20 +166,34 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
     browser.wait_until_enabled(EXECUTE, true).await;
     assert_eq!(kazoo.take("mail").await, "two");
     browser
-        .wait_until_text(CHANGED, "the consumer", |text| text.contains("consumer") || text.contains(consumer))
+        .wait_until_text(CHANGED, "the consumer", |text| {
+            text.contains("consumer") || text.contains(consumer)
+        })
         .await;
     assert!(!browser.is_enabled(EXECUTE).await);
     // The browser logs the refusal of the plan.
     browser.clear_console_errors().await;
     close_plan(browser).await;
 
-    browser.wait_for_text(&first, &session_suffix(consumer)[4..]).await;
+    browser
+        .wait_for_text(&first, &session_suffix(consumer)[4..])
+        .await;
     browser.wait_until_enabled(&button, false).await;
     browser
-        .wait_for_attribute(&format!("{first} .action"), "title", "A consumer is processing this item.")
+        .wait_for_attribute(
+            &format!("{first} .action"),
+            "title",
+            "A consumer is processing this item.",
+        )
         .await;
-    let next = format!("{} [data-testid=requeue-button]", row_selector("item", items[1]));
-    assert!(browser.is_enabled(&next).await, "the next item can be moved");
+    let next = format!(
+        "{} [data-testid=requeue-button]",
+        row_selector("item", items[1])
+    );
+    assert!(
+        browser.is_enabled(&next).await,
+        "the next item can be moved"
+    );
 
     assert!(kazoo.finish("mail").await);
     wait_for_rows(browser, "item", &items[1..]).await;

@@ -8,8 +8,8 @@ use zookeeper_client::Client;
 use crate::FIXTURE;
 use crate::editor::{DIFF, EDITOR, REVIEW, TEXT, wait_for_data};
 use crate::helpers::{
-    OUTCOME, close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text, press,
-    row_selector, short_pause, tab_to, type_into, wait_for_focus,
+    OUTCOME, close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text,
+    press, row_selector, short_pause, tab_to, type_into, wait_for_focus,
 };
 
 const LOCK: &str = "/keyboard/lock";
@@ -21,18 +21,25 @@ async fn lock_is_released_by_keyboard() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;
-    let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
+    let session = kazoo
+        .queue_for_lock(&observer, LOCK, &["ann", "bob"])
+        .await
+        .remove(0);
     open_screen(&browser, &fixture.console, "overview").await;
     open_screens_by_key(&browser).await;
     open_help(&browser).await;
 
     browser.type_keys("gl").await;
-    browser.wait_until_text("h1", "the locks", |text| text.starts_with("Locks")).await;
+    browser
+        .wait_until_text("h1", "the locks", |text| text.starts_with("Locks"))
+        .await;
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys("/keyboard/").await;
     browser.wait_for_count("[data-testid=lock-row]", 1).await;
-    browser.wait_for_text(&row_selector("lock", LOCK), "ann").await;
+    browser
+        .wait_for_text(&row_selector("lock", LOCK), "ann")
+        .await;
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
@@ -46,7 +53,9 @@ async fn lock_is_released_by_keyboard() {
     browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;
     browser.press_key(Key::Enter).await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "done")
+        .await;
     kazoo.wait_for_state("bob", ObjectState::Holding).await;
     assert_eq!(browser.count(HELP).await, 0);
     close_plan_by_keyboard(&browser).await;
@@ -74,7 +83,9 @@ async fn open_screens_by_key(browser: &Browser) {
         ('o', "overview", "Overview"),
     ] {
         browser.type_keys(&format!("g{key}")).await;
-        browser.wait_until_text("h1", title, |text| text.starts_with(title)).await;
+        browser
+            .wait_until_text("h1", title, |text| text.starts_with(title))
+            .await;
         assert!(browser.location().await.contains(&format!("/{screen}")));
     }
     let before = browser.attribute("html", "data-theme").await;
@@ -91,7 +102,10 @@ async fn open_help(browser: &Browser) {
     browser.type_keys("?").await;
     browser.wait_for_text(HELP, "Open row").await;
     browser.type_keys("gl").await;
-    assert!(browser.location().await.contains("/overview"), "shortcuts are disabled behind a dialog");
+    assert!(
+        browser.location().await.contains("/overview"),
+        "shortcuts are disabled behind a dialog"
+    );
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(HELP).await;
 }
@@ -108,7 +122,9 @@ async fn find_lock(browser: &Browser) {
     browser.fill("finder", "keyboard/lock").await;
     browser.wait_for_text("#found", LOCK).await;
     browser.press_key(Key::Enter).await;
-    browser.wait_for_text("[data-testid=lock-page]", "bob").await;
+    browser
+        .wait_for_text("[data-testid=lock-page]", "bob")
+        .await;
 }
 
 #[tokio::test]
@@ -125,7 +141,9 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         open_screen(&browser, &fixture.console, "overview").await;
         open_finder(&browser).await;
         browser.type_keys(&name).await;
-        browser.find(&format!("#found li:first-child [title={path:?}]")).await;
+        browser
+            .find(&format!("#found li:first-child [title={path:?}]"))
+            .await;
         browser.press_key(Key::Enter).await;
         if width == SCREEN_WIDTHS[0] {
             // Narrow screens show only the selected znode.
@@ -154,13 +172,18 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
 
 /// Another user saves first, and has changed one of the same lines.
 async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
-    browser.wait_until_enabled("[data-testid=edit-button]", true).await;
+    browser
+        .wait_until_enabled("[data-testid=edit-button]", true)
+        .await;
     browser.type_keys("e").await;
     wait_for_focus(browser, TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
     browser.type_keys("0").await;
     browser.wait_for_text(DIFF, "port=10").await;
-    client.set_data(path, b"host=b\r\nport=2", None).await.unwrap();
+    client
+        .set_data(path, b"host=b\r\nport=2", None)
+        .await
+        .unwrap();
     browser.find_id("use-theirs").await;
     tab_to(browser, "[data-testid=use-theirs]").await;
     browser.press_key(Key::Down).await;
@@ -180,7 +203,9 @@ async fn single_key_never_deletes_a_znode() {
     fixture.console.wait_for_znode("/single-key/config").await;
     open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;
     wait_for_focus(&browser, &row_selector("tree", "/single-key/config")).await;
-    browser.type_keys(&format!("dDxX{}{}", Key::Delete, Key::Backspace)).await;
+    browser
+        .type_keys(&format!("dDxX{}{}", Key::Delete, Key::Backspace))
+        .await;
     short_pause().await;
     assert_eq!(browser.count("dialog").await, 0);
     browser.close().await;

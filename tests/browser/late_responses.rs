@@ -7,7 +7,9 @@ use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
-use crate::helpers::{PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users};
+use crate::helpers::{
+    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users,
+};
 
 /// Runs `trigger`, and holds back the first response whose URL contains `url`.
 async fn hold_response(browser: &Browser, url: &str, trigger: impl Future<Output = ()>) {
@@ -22,7 +24,11 @@ async fn hold_response(browser: &Browser, url: &str, trigger: impl Future<Output
     browser.script(&script).await;
     trigger.await;
     eventually("the response is held", TIMEOUT, async || {
-        browser.script_as::<bool>("return !!window.deliver").await.then_some(()).ok_or("no response")
+        browser
+            .script_as::<bool>("return !!window.deliver")
+            .await
+            .then_some(())
+            .ok_or("no response")
     })
     .await;
 }
@@ -38,11 +44,18 @@ async fn old_data_does_not_replace_new_data() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    let write = async |data: &str| _ = client.set_data("/late", data.as_bytes(), None).await.unwrap();
+    let write = async |data: &str| {
+        _ = client
+            .set_data("/late", data.as_bytes(), None)
+            .await
+            .unwrap()
+    };
     zookeeper::put(&client, "/late", b"first value").await;
     open_screen(&browser, &fixture.console, "tree?path=/late").await;
     browser.wait_for_text(PANEL, "first value").await;
-    browser.wait_until_enabled("[data-testid=edit-button]", true).await;
+    browser
+        .wait_until_enabled("[data-testid=edit-button]", true)
+        .await;
     short_pause().await;
     hold_response(&browser, "/node?", write("second value")).await;
     write("third value").await;
@@ -50,7 +63,12 @@ async fn old_data_does_not_replace_new_data() {
     short_pause().await;
     deliver_response(&browser).await;
     browser.click("edit-button").await;
-    let text = browser.find_id("editor-text").await.prop("value").await.unwrap();
+    let text = browser
+        .find_id("editor-text")
+        .await
+        .prop("value")
+        .await
+        .unwrap();
     assert_eq!(text.as_deref(), Some("third value"));
     browser.close().await;
 }
@@ -60,7 +78,12 @@ async fn recipe_is_removed_after_leaving_the_page() {
     let fixture = start_with_users("").await;
     let browser = Browser::start().await;
     let recipe = json!({"name": "ours", "path": "/ours", "kind": "mutex", "members": ".*"});
-    fixture.console.sign_in("bob").await.post("/recipes", &recipe).await;
+    fixture
+        .console
+        .sign_in("bob")
+        .await
+        .post("/recipes", &recipe)
+        .await;
     open_as(&browser, &fixture.console, "bob", "recipes").await;
     hold_response(&browser, "/recipes/ours", browser.click("recipe-remove")).await;
     browser.click_selector(".rail-item[href$=queues]").await;
@@ -84,13 +107,24 @@ async fn cancelled_release_ignores_a_late_step_up() {
     browser.fill("plan-confirm", "lock").await;
     sign_in_is_old.await;
     browser.click("plan-execute").await;
-    browser.fill("prove-password", harness::user::PASSWORD).await;
+    browser
+        .fill("prove-password", harness::user::PASSWORD)
+        .await;
     hold_response(&browser, "/step-up", browser.click("prove-execute")).await;
     browser.press_key(fantoccini::key::Key::Escape).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
     browser.clear_console_errors().await;
     deliver_response(&browser).await;
-    assert_eq!(fixture.client().await.list_children("/lock").await.unwrap().len(), 1);
+    assert_eq!(
+        fixture
+            .client()
+            .await
+            .list_children("/lock")
+            .await
+            .unwrap()
+            .len(),
+        1
+    );
     browser.close().await;
 }
 
@@ -104,11 +138,20 @@ async fn older_audit_entries_load_after_a_filter_change() {
         assert_eq!(fixture.console.delete("/recipes/none").await.status, 404);
     }
     open_screen(&browser, &fixture.console, "audit").await;
-    browser.wait_for_attribute(".t-audit", "aria-rowcount", "201").await;
-    hold_response(&browser, "after=", async { _ = browser.script(SCROLL_TO_END).await }).await;
-    browser.click_selector(".audit-filters .segment:nth-child(3)").await;
+    browser
+        .wait_for_attribute(".t-audit", "aria-rowcount", "201")
+        .await;
+    hold_response(&browser, "after=", async {
+        _ = browser.script(SCROLL_TO_END).await
+    })
+    .await;
+    browser
+        .click_selector(".audit-filters .segment:nth-child(3)")
+        .await;
     deliver_response(&browser).await;
     browser.script(SCROLL_TO_END).await;
-    browser.wait_for_attribute(".t-audit", "aria-rowcount", "211").await;
+    browser
+        .wait_for_attribute(".t-audit", "aria-rowcount", "211")
+        .await;
     browser.close().await;
 }

@@ -22,44 +22,77 @@ async fn lock_list_is_live_filtered_and_sorted() {
     for name in ["ann", "bob", "cid"] {
         kazoo.connect_client(name).await;
         for lock in [BUSY, CALM, FREE] {
-            kazoo.create(name, &format!("{name}{lock}"), "Lock", lock, json!({})).await;
+            kazoo
+                .create(name, &format!("{name}{lock}"), "Lock", lock, json!({}))
+                .await;
         }
     }
     let object = |name: &str, lock: &str| format!("{name}{lock}");
-    kazoo.queue_up(&observer, CALM, &[&object("bob", CALM), &object("cid", CALM)]).await;
-    kazoo.queue_up(&observer, FREE, &[&object("cid", FREE)]).await;
+    kazoo
+        .queue_up(
+            &observer,
+            CALM,
+            &[&object("bob", CALM), &object("cid", CALM)],
+        )
+        .await;
+    kazoo
+        .queue_up(&observer, FREE, &[&object("cid", FREE)])
+        .await;
     let busy = ["ann", "bob", "cid"].map(|name| object(name, BUSY));
-    kazoo.queue_up(&observer, BUSY, &busy.each_ref().map(String::as_str)).await;
+    kazoo
+        .queue_up(&observer, BUSY, &busy.each_ref().map(String::as_str))
+        .await;
 
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
     // Sorted by blocked clients.
     wait_for_rows(&browser, "lock", &[BUSY, CALM, FREE]).await;
-    for (lock, holder, waiters, next) in
-        [(BUSY, "ann", "2", "bob"), (CALM, "bob", "1", "cid"), (FREE, "cid", "0", "–")]
-    {
+    for (lock, holder, waiters, next) in [
+        (BUSY, "ann", "2", "bob"),
+        (CALM, "bob", "1", "cid"),
+        (FREE, "cid", "0", "–"),
+    ] {
         for (cell, expected) in [("holder", holder), ("waiters", waiters), ("next", next)] {
             let cell = format!("{} .c-{cell}", row_selector("lock", lock));
             browser.wait_for_exact_text(&cell, expected).await;
         }
     }
-    assert!(browser.text(&row_selector("lock", BUSY)).await.contains("kazoo"), "the recipe");
-    let wait = browser.text(&format!("{} .c-wait", row_selector("lock", FREE))).await;
+    assert!(
+        browser
+            .text(&row_selector("lock", BUSY))
+            .await
+            .contains("kazoo"),
+        "the recipe"
+    );
+    let wait = browser
+        .text(&format!("{} .c-wait", row_selector("lock", FREE)))
+        .await;
     assert_eq!(wait, "–", "without waiters there is no waiting time");
 
     let held = format!("{} .c-held", row_selector("lock", BUSY));
     let before = browser.text(&held).await;
-    browser.wait_until_text(&held, "a later age", |text| text != before && text.ends_with(" s")).await;
+    browser
+        .wait_until_text(&held, "a later age", |text| {
+            text != before && text.ends_with(" s")
+        })
+        .await;
 
     sort_and_filter(&browser).await;
 
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
     kazoo.release(&object("bob", CALM)).await.unwrap();
-    browser.wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", CALM)), "cid").await;
+    browser
+        .wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", CALM)), "cid")
+        .await;
     kazoo.release(&object("cid", FREE)).await.unwrap();
     let holder = format!("{} .c-holder", row_selector("lock", FREE));
     browser.wait_for_exact_text(&holder, "free").await;
     assert!(
-        !browser.is_enabled(&format!("{} [data-testid=release-button]", row_selector("lock", FREE))).await
+        !browser
+            .is_enabled(&format!(
+                "{} [data-testid=release-button]",
+                row_selector("lock", FREE)
+            ))
+            .await
     );
 
     measure_new_waiters(&browser, &kazoo, &observer).await;
@@ -75,7 +108,9 @@ async fn lock_with_many_holders_can_show_them_all() {
     let browser = Browser::start().await;
     for number in 0..11 {
         let name = format!("reader-{number}");
-        kazoo.create_client(&name, "ReadLock", "/many/readers", json!({})).await;
+        kazoo
+            .create_client(&name, "ReadLock", "/many/readers", json!({}))
+            .await;
         kazoo.hold(&name).await;
     }
     open_screen(&browser, &fixture.console, "lock?path=/many/readers").await;
@@ -96,12 +131,16 @@ async fn sort_and_filter(browser: &Browser) {
     assert!(browser.location().await.contains("sort=held"));
     browser.reload().await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
-    browser.wait_for_attribute(&segment(2), "aria-pressed", "true").await;
+    browser
+        .wait_for_attribute(&segment(2), "aria-pressed", "true")
+        .await;
 
     browser.fill("filter", "locks/ca").await;
     wait_for_rows(browser, "lock", &[CALM]).await;
     browser.fill("filter", "no such lock").await;
-    browser.wait_for_text("[data-testid=empty]", "No results").await;
+    browser
+        .wait_for_text("[data-testid=empty]", "No results")
+        .await;
     browser.click("clear-filter").await;
     browser.find("[data-testid=lock-row]").await;
     browser.fill("filter", "/locks/").await;
@@ -122,7 +161,12 @@ async fn measure_new_waiters(browser: &Browser, kazoo: &Peer, observer: &zookeep
         kazoo.start_acquiring(&name).await;
         let members = zookeeper::wait_for_children(observer, BUSY, waiters + 1).await;
         let new = members.iter().find(|name| !known.contains(name)).unwrap();
-        let created_at = observer.check_stat(&format!("{BUSY}/{new}")).await.unwrap().unwrap().ctime;
+        let created_at = observer
+            .check_stat(&format!("{BUSY}/{new}"))
+            .await
+            .unwrap()
+            .unwrap()
+            .ctime;
         latencies.push(stopwatch.time_since(created_at, &waiters.to_string()).await);
         known = members;
     }

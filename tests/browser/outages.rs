@@ -62,17 +62,33 @@ async fn outage_replaces_every_claim_with_a_banner() {
     browser
         .wait_for_texts(
             BANNER,
-            &["No live data from ZooKeeper", &proxy.connect(), "since 2", "last known state"],
+            &[
+                "No live data from ZooKeeper",
+                &proxy.connect(),
+                "since 2",
+                "last known state",
+            ],
         )
         .await;
     for (screen, _) in CLAIMS {
         navigate(&browser, console, screen).await;
         browser
-            .wait_for_text("main", if screen == "overview" { "problems are unknown" } else { "No live data" })
+            .wait_for_text(
+                "main",
+                if screen == "overview" {
+                    "problems are unknown"
+                } else {
+                    "No live data"
+                },
+            )
             .await;
         assert_no_claim(&browser, screen).await;
     }
-    for (screen, title) in [("audit", "Audit"), ("approvals", "Approvals"), ("recipes", "Recipes")] {
+    for (screen, title) in [
+        ("audit", "Audit"),
+        ("approvals", "Approvals"),
+        ("recipes", "Recipes"),
+    ] {
         navigate(&browser, console, screen).await;
         browser.wait_for_text("main h1", title).await;
         assert_eq!(browser.count(BANNER).await, 1, "{screen}");
@@ -86,7 +102,9 @@ async fn outage_replaces_every_claim_with_a_banner() {
     browser.wait_for_text("main", "No problems found").await;
 
     console.kill();
-    browser.wait_for_text(BANNER, "The console is unreachable").await;
+    browser
+        .wait_for_text(BANNER, "The console is unreachable")
+        .await;
     assert_no_claim(&browser, "overview").await;
     // The browser logs each failed connection until the console is back.
     console.restart().await;
@@ -99,15 +117,23 @@ async fn outage_replaces_every_claim_with_a_banner() {
 async fn wrong_address_shows_its_cause() {
     let browser = Browser::start().await;
     let console = Console::start(NO_ZOOKEEPER).await;
-    browser.open(&console.url(&format!("/c/{CLUSTER}/overview"))).await;
-    let banner =
-        browser.wait_for_texts(BANNER, &["Cannot connect to ZooKeeper", NO_ZOOKEEPER, "refused"]).await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/overview")))
+        .await;
+    let banner = browser
+        .wait_for_texts(
+            BANNER,
+            &["Cannot connect to ZooKeeper", NO_ZOOKEEPER, "refused"],
+        )
+        .await;
     assert!(!banner.contains("last known state"), "{banner}");
     check_appearance(&browser, "wrong-address").await;
 
     for (screen, _) in CLAIMS {
         navigate(&browser, &console, screen).await;
-        browser.wait_for_text("main", "Connecting to ZooKeeper").await;
+        browser
+            .wait_for_text("main", "Connecting to ZooKeeper")
+            .await;
         assert_no_claim(&browser, screen).await;
     }
     browser.close().await;
@@ -117,13 +143,24 @@ async fn wrong_address_shows_its_cause() {
 async fn read_only_server_is_an_outage() {
     // One server of three never gets a quorum.
     let member = |id| format!("server.{id}=127.0.0.1:{}:{}", unused_port(), unused_port());
-    let options = Options { extra: (1..=3).map(member).collect(), my_id: Some(1), ..zookeeper::options() };
+    let options = Options {
+        extra: (1..=3).map(member).collect(),
+        my_id: Some(1),
+        ..zookeeper::options()
+    };
     let server = zookeeper::start(zookeeper::with_read_only_mode(options)).await;
     let console = Console::start(&server.connect()).await;
     let browser = Browser::start().await;
 
-    browser.open(&console.url(&format!("/c/{CLUSTER}/overview"))).await;
-    browser.wait_for_texts(BANNER, &["ZooKeeper is read-only", &server.connect(), "quorum"]).await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/overview")))
+        .await;
+    browser
+        .wait_for_texts(
+            BANNER,
+            &["ZooKeeper is read-only", &server.connect(), "quorum"],
+        )
+        .await;
     browser.wait_for_text("main", "problems are unknown").await;
     assert_no_claim(&browser, "overview").await;
     browser.close().await;

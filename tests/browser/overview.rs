@@ -24,32 +24,50 @@ async fn overview_shows_problems_first() {
     for name in ["ann", "bob"] {
         kazoo.connect_client(name).await;
         for lock in ["/app/index", "/app/mail"] {
-            kazoo.create(name, &format!("{name}{lock}"), "Lock", lock, json!({})).await;
+            kazoo
+                .create(name, &format!("{name}{lock}"), "Lock", lock, json!({}))
+                .await;
         }
     }
     kazoo.hold("ann/app/index").await;
     kazoo.hold("bob/app/mail").await;
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
-    browser.wait_for_texts(SUMMARY, &["1 client waits", "2 locks"]).await;
-    assert_eq!(browser.count(DEADLOCK).await, 0, "a single wait is not a deadlock");
+    browser
+        .wait_for_texts(SUMMARY, &["1 client waits", "2 locks"])
+        .await;
+    assert_eq!(
+        browser.count(DEADLOCK).await,
+        0,
+        "a single wait is not a deadlock"
+    );
     kazoo.start_acquiring("bob/app/index").await;
-    browser.wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"]).await;
+    browser
+        .wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"])
+        .await;
     browser.wait_for_text(SUMMARY, "1 deadlock").await;
     browser.wait_for_texts(".rail", &["Locks", "2"]).await;
     browser.wait_for_text(".rail", "znodes").await;
 
-    kazoo.create("ann", "jobs", "Queue", "/app/jobs", json!({})).await;
+    kazoo
+        .create("ann", "jobs", "Queue", "/app/jobs", json!({}))
+        .await;
     kazoo.put("jobs", "work").await;
     let queue = "[data-testid=overview-queue][data-path='/app/jobs']";
     browser.wait_for_text(queue, "1").await;
     assert_numbers_are_labelled(&browser).await;
-    let item = zookeeper::wait_for_children(&observer, "/app/jobs", 1).await.remove(0);
+    let item = zookeeper::wait_for_children(&observer, "/app/jobs", 1)
+        .await
+        .remove(0);
     // A shortened path consists of several elements.
     let shows_item = |text: &str| text.split_whitespace().collect::<String>().contains(&item);
-    browser.wait_until_text("main", "the new item", shows_item).await;
+    browser
+        .wait_until_text("main", "the new item", shows_item)
+        .await;
 
-    browser.click_selector(&format!("{DEADLOCK} a[href*='/lock?']")).await;
+    browser
+        .click_selector(&format!("{DEADLOCK} a[href*='/lock?']"))
+        .await;
     browser.find_id("lock-page").await;
     browser.script("history.back()").await;
     browser.click_selector(&format!("{queue} a")).await;
@@ -58,17 +76,25 @@ async fn overview_shows_problems_first() {
 
     kazoo.release("ann/app/index").await.unwrap();
     browser.wait_until_gone(DEADLOCK).await;
-    browser.wait_until_text(SUMMARY, "no deadlock", |text| !text.contains("deadlock")).await;
+    browser
+        .wait_until_text(SUMMARY, "no deadlock", |text| !text.contains("deadlock"))
+        .await;
     browser.close().await;
 }
 
 /// Every number has a column heading, or a label of its own on a phone.
 async fn assert_numbers_are_labelled(browser: &Browser) {
-    let headings =
-        "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
+    let headings = "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
     assert_eq!(
         browser.script(headings).await,
-        json!(["Lock", "Blocked", "Held by", "Held for", "Waiting", "Longest wait"])
+        json!([
+            "Lock",
+            "Blocked",
+            "Held by",
+            "Held for",
+            "Waiting",
+            "Longest wait"
+        ])
     );
     browser.set_width(390).await;
     let unlabelled = "return [...document.querySelectorAll('.summary td')].filter(cell =>

@@ -17,7 +17,12 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     let zookeeper = zookeeper::start(options()).await;
     let browser = Browser::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
-    for path in ["/app/orders/a", "/app/orders/b", "/app/locks", "/kafka/brokers/ids"] {
+    for path in [
+        "/app/orders/a",
+        "/app/orders/b",
+        "/app/locks",
+        "/kafka/brokers/ids",
+    ] {
         zookeeper::put(&client, path, b"").await;
     }
     for (path, data) in [
@@ -25,7 +30,10 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         ("/kafka/brokers/ids/7", "{}"),
         ("/app/locks/ticket:0000000001", "ann"),
     ] {
-        client.create(path, data.as_bytes(), &EPHEMERAL).await.unwrap();
+        client
+            .create(path, data.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
     }
     let config = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
     let console = Console::start_with_config(&zookeeper.connect(), config).await;
@@ -35,23 +43,35 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     browser.type_keys("gr").await;
     browser.wait_for_exact_text("h1", "Recipes").await;
     let catalogue = browser
-        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| !text.is_empty())
+        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
+            !text.is_empty()
+        })
         .await;
     let body: RecipesBody = console.get_json("/recipes").await;
     for known in &body.known {
-        assert!(catalogue.contains(&known.recipe.to_string()), "{known:?} is missing");
+        assert!(
+            catalogue.contains(&known.recipe.to_string()),
+            "{known:?} is missing"
+        );
     }
     // Recipes from the configuration cannot be changed here.
     let configured = recipe_row("ours");
-    browser.wait_for_text(&configured, "from the configuration").await;
+    browser
+        .wait_for_text(&configured, "from the configuration")
+        .await;
     assert_eq!(browser.count(&format!("{configured} button")).await, 0);
 
     replace_text(&browser, "recipe-name", "ours").await;
     replace_text(&browser, "recipe-path", "/app/orders/*").await;
     replace_text(&browser, "recipe-members", r"who-(?<sequence>\d{10})").await;
-    browser.wait_for_exact_text(MATCH_COUNT, "2 paths match").await;
-    let names_conflict = |text: &str| text.contains("The configuration already has a recipe named ours");
-    browser.wait_until_text(".keep", "that the name exists", names_conflict).await;
+    browser
+        .wait_for_exact_text(MATCH_COUNT, "2 paths match")
+        .await;
+    let names_conflict =
+        |text: &str| text.contains("The configuration already has a recipe named ours");
+    browser
+        .wait_until_text(".keep", "that the name exists", names_conflict)
+        .await;
     assert!(!browser.is_enabled(SAVE_BUTTON).await);
     replace_text(&browser, "recipe-name", "orders").await;
     browser.wait_for_text("[data-testid=trial]", "ann").await;
@@ -59,9 +79,23 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     browser.press_key(Key::Enter).await;
     let orders = recipe_row("orders");
     browser.wait_for_text(&orders, "/app/orders/*").await;
-    assert_eq!(saved_recipes(&console).await, [("orders".to_owned(), "/app/orders/*".to_owned())]);
-    assert_eq!(console.lock("/app/orders/a").await.unwrap().lock.recipe.to_string(), "declared.orders");
-    browser.wait_until_text(MATCH_COUNT, "an empty form", str::is_empty).await;
+    assert_eq!(
+        saved_recipes(&console).await,
+        [("orders".to_owned(), "/app/orders/*".to_owned())]
+    );
+    assert_eq!(
+        console
+            .lock("/app/orders/a")
+            .await
+            .unwrap()
+            .lock
+            .recipe
+            .to_string(),
+        "declared.orders"
+    );
+    browser
+        .wait_until_text(MATCH_COUNT, "an empty form", str::is_empty)
+        .await;
 
     change_recipe(&browser, &console, &orders).await;
 
@@ -69,18 +103,29 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     replace_text(&browser, "recipe-name", "brokers").await;
     replace_text(&browser, "recipe-path", "/kafka/*/ids").await;
     replace_text(&browser, "recipe-members", r"\d+").await;
-    browser.wait_for_text("[data-testid=trial-protected]", "protected").await;
+    browser
+        .wait_for_text("[data-testid=trial-protected]", "protected")
+        .await;
     check_appearance(&browser, "recipes-trial").await;
 
     browser.script("document.activeElement.blur()").await;
-    tab_to(&browser, &format!("{} [data-testid=recipe-remove]", recipe_row("sales"))).await;
+    tab_to(
+        &browser,
+        &format!("{} [data-testid=recipe-remove]", recipe_row("sales")),
+    )
+    .await;
     browser.press_key(Key::Enter).await;
     browser.wait_until_gone(&recipe_row("sales")).await;
     assert_eq!(saved_recipes(&console).await, []);
     // Deleting can be undone.
     browser.click("toast-lead").await;
     browser.find(&recipe_row("sales")).await;
-    browser.click_selector(&format!("{} [data-testid=recipe-remove]", recipe_row("sales"))).await;
+    browser
+        .click_selector(&format!(
+            "{} [data-testid=recipe-remove]",
+            recipe_row("sales")
+        ))
+        .await;
     browser.wait_until_gone(&recipe_row("sales")).await;
     assert_eq!(saved_recipes(&console).await, []);
     browser.reload().await;
@@ -95,11 +140,22 @@ async fn recipe_is_tried_saved_changed_and_removed() {
 async fn declare_likely_lock(browser: &Browser, console: &Console) {
     open_screen(browser, console, "lock?path=/app/locks").await;
     browser.click("declare-layout").await;
-    browser.wait_for_exact_text(MATCH_COUNT, "1 path matches").await;
+    browser
+        .wait_for_exact_text(MATCH_COUNT, "1 path matches")
+        .await;
     browser.wait_until_enabled(SAVE_BUTTON, true).await;
     browser.click("recipe-keep").await;
     browser.find(&recipe_row("locks")).await;
-    assert_eq!(console.lock("/app/locks").await.unwrap().lock.recipe.to_string(), "declared.locks");
+    assert_eq!(
+        console
+            .lock("/app/locks")
+            .await
+            .unwrap()
+            .lock
+            .recipe
+            .to_string(),
+        "declared.locks"
+    );
 }
 
 async fn change_recipe(browser: &Browser, console: &Console, orders: &str) {
@@ -110,12 +166,17 @@ async fn change_recipe(browser: &Browser, console: &Console, orders: &str) {
         wait_for_focus(browser, "[data-testid=recipe-name]").await;
         replace_text(browser, "recipe-path", path).await;
         replace_text(browser, "recipe-name", name).await;
-        browser.wait_for_exact_text(MATCH_COUNT, "1 path matches").await;
+        browser
+            .wait_for_exact_text(MATCH_COUNT, "1 path matches")
+            .await;
         browser.wait_until_enabled(SAVE_BUTTON, true).await;
         tab_to(browser, SAVE_BUTTON).await;
         browser.press_key(Key::Enter).await;
         browser.wait_for_text(&recipe_row(name), path).await;
-        assert_eq!(saved_recipes(console).await, [(name.to_owned(), path.to_owned())]);
+        assert_eq!(
+            saved_recipes(console).await,
+            [(name.to_owned(), path.to_owned())]
+        );
     }
 }
 
@@ -133,5 +194,7 @@ async fn saved_recipes(console: &Console) -> Vec<(String, String)> {
     let body: RecipesBody = console.get_json("/recipes").await;
     let is_saved = |name: &String| body.kept.contains(name);
     let declared = body.declared.iter().filter(|recipe| is_saved(&recipe.name));
-    declared.map(|recipe| (recipe.name.clone(), recipe.path.clone())).collect()
+    declared
+        .map(|recipe| (recipe.name.clone(), recipe.path.clone()))
+        .collect()
 }

@@ -8,8 +8,8 @@ use zookeeper_client::{Acls, LockOptions, LockPrefix};
 
 use crate::FIXTURE;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen, plan_text,
-    row_selector, short_pause, wait_for_focus,
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen,
+    plan_text, row_selector, short_pause, wait_for_focus,
 };
 
 const LOCK: &str = "/release/lock";
@@ -24,7 +24,9 @@ async fn released_lock_passes_to_next_waiter() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;
-    let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
+    let sessions = kazoo
+        .queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"])
+        .await;
 
     open_screen(&browser, &fixture.console, "locks?q=/release/").await;
     let lock = row_selector("lock", LOCK);
@@ -37,13 +39,23 @@ async fn released_lock_passes_to_next_waiter() {
 
     browser.click_selector(RELEASE_BUTTON).await;
     let plan = plan_text(&browser).await;
-    assert!(plan.contains(&holder) && plan.contains(&sessions[0]), "the deleted znode: {plan}");
+    assert!(
+        plan.contains(&holder) && plan.contains(&sessions[0]),
+        "the deleted znode: {plan}"
+    );
     assert!(plan.contains("Gets it nextbob"), "the next holder: {plan}");
-    assert!(!browser.is_enabled(EXECUTE).await, "reason and confirmation are missing");
+    assert!(
+        !browser.is_enabled(EXECUTE).await,
+        "reason and confirmation are missing"
+    );
     assert_dialog_fits_screen(&browser).await;
     browser.fill("plan-confirm", "lock").await;
-    browser.wait_for_exact_text(MISSING, "Enter a reason.").await;
-    browser.fill("plan-reason", "stuck since the deployment").await;
+    browser
+        .wait_for_exact_text(MISSING, "Enter a reason.")
+        .await;
+    browser
+        .fill("plan-reason", "stuck since the deployment")
+        .await;
     browser.wait_until_enabled(EXECUTE, true).await;
     for wrong in ["yes", "lock2", "loc"] {
         browser.fill("plan-confirm", wrong).await;
@@ -54,12 +66,26 @@ async fn released_lock_passes_to_next_waiter() {
     zookeeper::wait_for_children(&observer, LOCK, 3).await;
 
     let audit = confirm_plan(&browser, "stuck since the deployment", "lock").await;
-    assert_eq!(kazoo.wait_for_state("bob", ObjectState::Holding).await.session, sessions[1]);
-    assert!(observer.check_stat(&holder).await.unwrap().is_none(), "the holder's znode is gone");
+    assert_eq!(
+        kazoo
+            .wait_for_state("bob", ObjectState::Holding)
+            .await
+            .session,
+        sessions[1]
+    );
+    assert!(
+        observer.check_stat(&holder).await.unwrap().is_none(),
+        "the holder's znode is gone"
+    );
     zookeeper::wait_for_children(&observer, LOCK, 2).await;
-    let (marker, _) = observer.get_data(&format!("/zooscope/ops/{audit}")).await.unwrap();
+    let (marker, _) = observer
+        .get_data(&format!("/zooscope/ops/{audit}"))
+        .await
+        .unwrap();
     assert_eq!(marker, b"committed");
-    browser.wait_for_text(OUTCOME, "bob now holds the lock.").await;
+    browser
+        .wait_for_text(OUTCOME, "bob now holds the lock.")
+        .await;
     wait_for_focus(&browser, "[data-testid=plan-close]").await;
     browser.press_key(Key::Enter).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
@@ -74,17 +100,30 @@ async fn released_lock_passes_to_next_waiter() {
 /// The dialog fits on a screen of 1440×900, and the focus is in the reason.
 async fn assert_dialog_fits_screen(browser: &Browser) {
     browser.set_width(1440).await;
-    for part in ["plan-holder", "plan-next", "plan-reason", "plan-confirm", "plan-execute"] {
+    for part in [
+        "plan-holder",
+        "plan-next",
+        "plan-reason",
+        "plan-confirm",
+        "plan-execute",
+    ] {
         let script = format!(
             "const part = document.querySelector('[data-testid={part}]').getBoundingClientRect(); \
              const at = document.elementFromPoint(part.x + part.width / 2, part.y + part.height / 2); \
              return part.top >= 0 && part.bottom <= innerHeight && at.closest('[data-testid={part}]') !== null"
         );
-        assert_eq!(browser.script(&script).await, json!(true), "{part} is visible");
+        assert_eq!(
+            browser.script(&script).await,
+            json!(true),
+            "{part} is visible"
+        );
     }
-    let overflow =
-        "const read = document.querySelector('.sheet-read'); return read.scrollHeight - read.clientHeight";
-    assert_eq!(browser.script(overflow).await, json!(0), "the dialog needs no scrolling");
+    let overflow = "const read = document.querySelector('.sheet-read'); return read.scrollHeight - read.clientHeight";
+    assert_eq!(
+        browser.script(overflow).await,
+        json!(0),
+        "the dialog needs no scrolling"
+    );
     wait_for_focus(browser, "[data-testid=plan-reason]").await;
 }
 
@@ -98,7 +137,9 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     kazoo.release("bob").await.unwrap();
     browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await, "the plan has changed");
-    browser.wait_for_attribute("[data-testid=plan-details]", "open", "true").await;
+    browser
+        .wait_for_attribute("[data-testid=plan-details]", "open", "true")
+        .await;
     // The browser logs the refusal of the old plan.
     short_pause().await;
     browser.clear_console_errors().await;
@@ -109,24 +150,37 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     browser.wait_until_gone(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
     close_plan(browser).await;
-    assert_eq!(kazoo.report().await.get("cid").unwrap().state, ObjectState::Holding);
+    assert_eq!(
+        kazoo.report().await.get("cid").unwrap().state,
+        ObjectState::Holding
+    );
 }
 
 /// Releases a lock of another library from the list.
 async fn release_from_list(browser: &Browser, connect: &str) {
     const OTHER: &str = "/release/other";
-    let (first, second) = (zookeeper::client(connect).await, zookeeper::client(connect).await);
+    let (first, second) = (
+        zookeeper::client(connect).await,
+        zookeeper::client(connect).await,
+    );
     zookeeper::put(&first, OTHER, b"").await;
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator(OTHER, "lock-").unwrap();
     let holder = first.lock(prefix(), b"one", options()).await.unwrap();
     let waiting = tokio::spawn(async move {
-        second.lock(prefix(), b"two", options()).await.map(|lock| lock.lock_path().to_owned())
+        second
+            .lock(prefix(), b"two", options())
+            .await
+            .map(|lock| lock.lock_path().to_owned())
     });
-    browser.click_selector("[data-testid=lock-page] [data-key=Escape]").await;
+    browser
+        .click_selector("[data-testid=lock-page] [data-key=Escape]")
+        .await;
     let lock = row_selector("lock", OTHER);
     browser.wait_for_texts(&lock, &["one", "two"]).await;
-    browser.click_selector(&format!("{lock} [data-testid=release-button]")).await;
+    browser
+        .click_selector(&format!("{lock} [data-testid=release-button]"))
+        .await;
     confirm_plan(browser, "the holder hangs", "other").await;
     let acquired = waiting.await.unwrap().unwrap();
     assert_ne!(acquired, holder.lock_path());

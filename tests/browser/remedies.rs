@@ -22,8 +22,13 @@ const GONE: &str = "[data-testid=plan-gone]";
 /// A server with an AdminServer, which reports watches.
 async fn fixture() -> &'static Fixture {
     static FIXTURE: OnceCell<Fixture> = OnceCell::const_new();
-    let options = || zookeeper::Options { admin_server: true, ..zookeeper::options() };
-    FIXTURE.get_or_init(async || Fixture::start_with(options(), "").await).await
+    let options = || zookeeper::Options {
+        admin_server: true,
+        ..zookeeper::options()
+    };
+    FIXTURE
+        .get_or_init(async || Fixture::start_with(options(), "").await)
+        .await
 }
 
 #[tokio::test]
@@ -34,28 +39,55 @@ async fn revocable_holder_releases_on_request() {
     let observer = fixture.client().await;
     let lock = "/remedies/listens";
     let mut sessions = Vec::new();
-    for (name, options) in
-        [("listener", json!({"revocable": true, "releases_on_request": true})), ("plain", json!({}))]
-    {
-        sessions.push(curator.create_client(name, "InterProcessMutex", lock, options).await);
+    for (name, options) in [
+        (
+            "listener",
+            json!({"revocable": true, "releases_on_request": true}),
+        ),
+        ("plain", json!({})),
+    ] {
+        sessions.push(
+            curator
+                .create_client(name, "InterProcessMutex", lock, options)
+                .await,
+        );
     }
-    curator.queue_up(&observer, lock, &["listener", "plain"]).await;
+    curator
+        .queue_up(&observer, lock, &["listener", "plain"])
+        .await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
-    browser.wait_for_attribute(REVOKE, "data-offered", "true").await;
+    browser
+        .wait_for_attribute(REVOKE, "data-offered", "true")
+        .await;
     let remedies = browser.attributes("[data-testid=rung]", "data-deed").await;
-    assert_eq!(remedies, ["revoke", "stop", "release"], "safest option first");
+    assert_eq!(
+        remedies,
+        ["revoke", "stop", "release"],
+        "safest option first"
+    );
     let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
     assert!(stop.contains(&sessions[0]), "the client's session: {stop}");
-    assert_eq!(browser.count(&format!("{STOP} [aria-label='Copy address']")).await, 1, "{stop}");
-    assert_eq!(browser.count(&format!("{STOP} .button")).await, 0, "the console cannot stop clients");
+    assert_eq!(
+        browser
+            .count(&format!("{STOP} [aria-label='Copy address']"))
+            .await,
+        1,
+        "{stop}"
+    );
+    assert_eq!(
+        browser.count(&format!("{STOP} .button")).await,
+        0,
+        "the console cannot stop clients"
+    );
 
     let revoke_button = format!("{REVOKE} [data-testid=revoke-button]");
     tab_to(&browser, &revoke_button).await;
     browser.press_key(Key::Enter).await;
     let plan = plan_text(&browser).await;
     assert!(
-        plan.contains("Ask the holder to release") && plan.contains("which decides when to release the lock"),
+        plan.contains("Ask the holder to release")
+            && plan.contains("which decides when to release the lock"),
         "{plan}"
     );
     check_appearance(&browser, "sheet-ask").await;
@@ -66,15 +98,22 @@ async fn revocable_holder_releases_on_request() {
     browser.wait_until_gone(PLAN_DIALOG).await;
 
     // The next holder does not support revocation.
-    browser.wait_for_attribute(REVOKE, "data-offered", "false").await;
+    browser
+        .wait_for_attribute(REVOKE, "data-offered", "false")
+        .await;
     let reason = browser.wait_for_text(REVOKE, "has data").await;
     assert!(!browser.is_enabled(&revoke_button).await, "{reason}");
     let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
-    browser.click_selector(&format!("{RELEASE} [data-testid=rung-release-button]")).await;
+    browser
+        .click_selector(&format!("{RELEASE} [data-testid=rung-release-button]"))
+        .await;
     let plan = plan_text(&browser).await;
     for text in [&release_text, &plan] {
-        assert!(text.contains("The old holder is not notified"), "effects on the old holder: {text}");
+        assert!(
+            text.contains("The old holder is not notified"),
+            "effects on the old holder: {text}"
+        );
     }
     confirm_plan(&browser, "nobody answers", "listens").await;
     assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
@@ -93,36 +132,60 @@ async fn evict_releases_all_but_excluded_locks() {
     let session = curator.connect_client("holder").await;
     let paths = ["/remedies/one", "/remedies/two", "/remedies/odd"];
     for path in paths {
-        curator.create("holder", path, "InterProcessMutex", path, json!({})).await;
+        curator
+            .create("holder", path, "InterProcessMutex", path, json!({}))
+            .await;
         curator.hold(path).await;
     }
-    curator.create_client("waiter", "InterProcessMutex", paths[0], json!({})).await;
+    curator
+        .create_client("waiter", "InterProcessMutex", paths[0], json!({}))
+        .await;
     curator.start_acquiring("waiter").await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
     // Curator sorts it first, so nobody would acquire the lock after a release.
     zookeeper::put(&observer, "/remedies/odd/0", b"").await;
 
     open_screen(&browser, &fixture.console, &format!("session?id={session}")).await;
-    browser.wait_for_count("[data-testid=session-holds]", 3).await;
+    browser
+        .wait_for_count("[data-testid=session-holds]", 3)
+        .await;
     browser.click("evict-button").await;
     let left = "[data-testid=plan-excluded]";
     let reason = browser.wait_for_text(left, "delete it first").await;
     assert!(reason.starts_with("/remedies/odd/"), "{reason}");
-    let deleted = browser.attributes("[data-testid=plan-znode]", "data-path").await;
+    let deleted = browser
+        .attributes("[data-testid=plan-znode]", "data-path")
+        .await;
     assert_eq!(deleted.len(), 2, "{deleted:?}");
     for path in &paths[..2] {
-        assert!(deleted.iter().any(|znode| znode.starts_with(path)), "{path} in {deleted:?}");
+        assert!(
+            deleted.iter().any(|znode| znode.starts_with(path)),
+            "{path} in {deleted:?}"
+        );
     }
     let plan = browser.text(PLAN_DIALOG).await;
-    assert!(plan.contains(&session) && plan.contains("At /remedies/one"), "{plan}");
+    assert!(
+        plan.contains(&session) && plan.contains("At /remedies/one"),
+        "{plan}"
+    );
     check_appearance(&browser, "sheet-evict").await;
 
     // A lock acquired during the review makes a new review necessary.
-    curator.create("holder", "late", "InterProcessMutex", "/remedies/late", json!({})).await;
+    curator
+        .create(
+            "holder",
+            "late",
+            "InterProcessMutex",
+            "/remedies/late",
+            json!({}),
+        )
+        .await;
     curator.hold("late").await;
     browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
-    browser.wait_for_text("[data-testid=plan-znode].differs", "/remedies/late/").await;
+    browser
+        .wait_for_text("[data-testid=plan-znode].differs", "/remedies/late/")
+        .await;
     browser.click("plan-look-again").await;
     browser.wait_until_gone(CHANGED).await;
     confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
@@ -131,7 +194,9 @@ async fn evict_releases_all_but_excluded_locks() {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
     browser.click("plan-close").await;
-    browser.wait_for_attributes("[data-testid=session-holds]", "data-path", &[paths[2]]).await;
+    browser
+        .wait_for_attributes("[data-testid=session-holds]", "data-path", &[paths[2]])
+        .await;
     browser.close().await;
 }
 
@@ -146,23 +211,42 @@ async fn stuck_lock_is_cured_from_its_finding() {
     zookeeper::put(&reader, lock, b"").await;
     let prefix = format!("{lock}/{}__rlock__", "5e".repeat(16));
     create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &prefix, b"old reader").await;
-    kazoo.create_client("writer", "WriteLock", lock, json!({})).await;
+    kazoo
+        .create_client("writer", "WriteLock", lock, json!({}))
+        .await;
     kazoo.start_acquiring("writer").await;
     let members = zookeeper::wait_for_children(&reader, lock, 2).await;
-    let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
-    let (_, _, watcher) = reader.get_and_watch_data(&format!("{lock}/{writer}")).await.unwrap();
+    let writer = members
+        .iter()
+        .find(|name| name.contains("__lock__"))
+        .unwrap();
+    let (_, _, watcher) = reader
+        .get_and_watch_data(&format!("{lock}/{writer}"))
+        .await
+        .unwrap();
     eventually("a cure is offered", TIMEOUT, async || {
-        let cures = fixture.console.lock(lock).await.and_then(|lock| lock.cures).unwrap_or_default();
+        let cures = fixture
+            .console
+            .lock(lock)
+            .await
+            .and_then(|lock| lock.cures)
+            .unwrap_or_default();
         if cures.is_empty() { Err(()) } else { Ok(()) }
     })
     .await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
     let cure = "[data-testid=finding][data-code=watches_later] [data-testid=cure]";
-    browser.wait_for_texts(cure, &["kazoo before 2.9", writer]).await;
+    browser
+        .wait_for_texts(cure, &["kazoo before 2.9", writer])
+        .await;
     check_appearance(&browser, "cure").await;
-    browser.click_selector(&format!("{cure} [data-testid=cure-button]")).await;
-    browser.wait_for_texts(PLAN_DIALOG, &["old reader", writer]).await;
+    browser
+        .click_selector(&format!("{cure} [data-testid=cure-button]"))
+        .await;
+    browser
+        .wait_for_texts(PLAN_DIALOG, &["old reader", writer])
+        .await;
     confirm_plan(&browser, "an old kazoo", "readers").await;
     let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");

@@ -16,7 +16,12 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    zookeeper::put(&client, "/config/billing", b"{\"endpoint\": \"billing:8443\", \"max_batch\": 500}").await;
+    zookeeper::put(
+        &client,
+        "/config/billing",
+        b"{\"endpoint\": \"billing:8443\", \"max_batch\": 500}",
+    )
+    .await;
     zookeeper::put(&client, "/config/importer", b"{\"max_batch\": 50}").await;
     zookeeper::create_children(&client, "/many", "batch-", 250, b"").await;
     fixture.console.wait_for_znode("/many/batch-000249").await;
@@ -24,28 +29,65 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     open_screen(&browser, &fixture.console, "overview").await;
     open_finder(&browser).await;
     browser.type_keys("MAX_BATCH").await;
-    browser.wait_for_texts("#found", &["/config/importer", "All results"]).await;
-    browser.type_keys(&[Key::Down, Key::Down, Key::Enter].map(|key| key.to_string()).concat()).await;
+    browser
+        .wait_for_texts("#found", &["/config/importer", "All results"])
+        .await;
+    browser
+        .type_keys(
+            &[Key::Down, Key::Down, Key::Enter]
+                .map(|key| key.to_string())
+                .concat(),
+        )
+        .await;
     wait_for_rows(&browser, "search", &["/config/billing", "/config/importer"]).await;
     assert_eq!(browser.location().await, "/c/test/search?q=MAX_BATCH");
-    assert_eq!(browser.text("[data-testid=search-row] mark").await, "max_batch");
+    assert_eq!(
+        browser.text("[data-testid=search-row] mark").await,
+        "max_batch"
+    );
     check_appearance(&browser, "search").await;
 
     wait_for_focus(&browser, "[data-testid=filter]").await;
-    browser.type_keys(&[Key::Down, Key::Down, Key::Enter].map(|key| key.to_string()).concat()).await;
-    browser.wait_for_text("[data-testid=node-panel]", "50").await;
-    assert_eq!(browser.location().await, "/c/test/tree?path=/config/importer");
+    browser
+        .type_keys(
+            &[Key::Down, Key::Down, Key::Enter]
+                .map(|key| key.to_string())
+                .concat(),
+        )
+        .await;
+    browser
+        .wait_for_text("[data-testid=node-panel]", "50")
+        .await;
+    assert_eq!(
+        browser.location().await,
+        "/c/test/tree?path=/config/importer"
+    );
 
     // The link shows the same results.
-    open_screen(&browser, &fixture.console, "search?q=data:max_batch%20path:/config").await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        "search?q=data:max_batch%20path:/config",
+    )
+    .await;
     wait_for_rows(&browser, "search", &["/config/billing", "/config/importer"]).await;
     browser.fill("filter", "batch-").await;
-    browser.wait_until_text(PROGRESS, "the first matches", |text| text.starts_with("100 matches")).await;
+    browser
+        .wait_until_text(PROGRESS, "the first matches", |text| {
+            text.starts_with("100 matches")
+        })
+        .await;
     tab_to(&browser, "[data-testid=search-on]").await;
     browser.press_key(Key::Enter).await;
-    browser.wait_until_text(PROGRESS, "more matches", |text| text.starts_with("200 matches")).await;
+    browser
+        .wait_until_text(PROGRESS, "more matches", |text| {
+            text.starts_with("200 matches")
+        })
+        .await;
     browser.fill("filter", "nothing-like-this").await;
-    browser.wait_for_text("[data-testid=empty]", "No matches in").await;
+    browser
+        .wait_for_text("[data-testid=empty]", "No matches in")
+        .await;
     check_appearance(&browser, "search-nothing-found").await;
 
     let large = [&[b'x'; 5_000][..], b"needle"].concat();

@@ -28,21 +28,34 @@ async fn session_is_found_opened_and_updated() {
         kazoo.create(client, name, "Lock", lock, json!({})).await;
     }
     kazoo.queue_up(&observer, LOCK, &["holder"]).await;
-    kazoo.queue_up(&observer, OTHER, &["other holder", "waiter"]).await;
-    let body = eventually("the session holds one lock and waits for another", TIMEOUT, async || {
-        let found: Vec<ClientSessionBody> =
-            fixture.console.get_json(&format!("/clusters/test/sessions?q={session}")).await;
-        match found.as_slice() {
-            [only] if only.holds.len() == 1 && only.waits.len() == 1 => Ok(only.clone()),
-            _ => Err(found),
-        }
-    })
+    kazoo
+        .queue_up(&observer, OTHER, &["other holder", "waiter"])
+        .await;
+    let body = eventually(
+        "the session holds one lock and waits for another",
+        TIMEOUT,
+        async || {
+            let found: Vec<ClientSessionBody> = fixture
+                .console
+                .get_json(&format!("/clusters/test/sessions?q={session}"))
+                .await;
+            match found.as_slice() {
+                [only] if only.holds.len() == 1 && only.waits.len() == 1 => Ok(only.clone()),
+                _ => Err(found),
+            }
+        },
+    )
     .await;
-    assert_eq!((body.holds[0].as_str(), body.waits[0].as_str()), (LOCK, OTHER));
+    assert_eq!(
+        (body.holds[0].as_str(), body.waits[0].as_str()),
+        (LOCK, OTHER)
+    );
 
     open_screen(&browser, &fixture.console, "overview").await;
     browser.type_keys("gs").await;
-    browser.wait_until_text("h1", "the sessions", |text| text.starts_with("Sessions")).await;
+    browser
+        .wait_until_text("h1", "the sessions", |text| text.starts_with("Sessions"))
+        .await;
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys(&session).await;
@@ -50,20 +63,28 @@ async fn session_is_found_opened_and_updated() {
     browser.wait_for_count("[data-testid=session-row]", 1).await;
     let client = body.client_info.client.clone().unwrap_or_default();
     let shown = browser.wait_for_texts(&row, &["lock", "other"]).await;
-    assert!(shown.contains(body.identity.as_deref().unwrap_or(&client)), "{shown}");
+    assert!(
+        shown.contains(body.identity.as_deref().unwrap_or(&client)),
+        "{shown}"
+    );
     assert!(shown.contains(&client), "{shown}");
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row).await;
     browser.press_key(Key::Enter).await;
     let page = format!("[data-testid=session-page][data-session='{session}']");
-    let detail: ClientSessionDetail =
-        fixture.console.get_json(&format!("/clusters/test/sessions/at?session={session}")).await;
+    let detail: ClientSessionDetail = fixture
+        .console
+        .get_json(&format!("/clusters/test/sessions/at?session={session}"))
+        .await;
     let text = browser
         .wait_until_text(&page, "all its znodes", |text| {
             // A shortened path consists of several elements.
             let text: String = text.split_whitespace().collect();
-            detail.ephemerals.iter().all(|path| text.contains(path.as_str()))
+            detail
+                .ephemerals
+                .iter()
+                .all(|path| text.contains(path.as_str()))
         })
         .await;
     assert_eq!(detail.ephemerals.len(), 2);
@@ -71,12 +92,16 @@ async fn session_is_found_opened_and_updated() {
         assert!(text.contains(&source.server), "the source: {text}");
     }
     for (list, lock) in [("session-holds", LOCK), ("session-waits", OTHER)] {
-        let locks = browser.attributes(&format!("{page} [data-testid={list}]"), "data-path").await;
+        let locks = browser
+            .attributes(&format!("{page} [data-testid={list}]"), "data-path")
+            .await;
         assert_eq!(locks, [lock], "{list}");
     }
 
     kazoo.release("other holder").await.unwrap();
-    browser.wait_for_count(&format!("{page} [data-testid=session-holds]"), 2).await;
+    browser
+        .wait_for_count(&format!("{page} [data-testid=session-holds]"), 2)
+        .await;
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(&page).await;
     browser.close().await;

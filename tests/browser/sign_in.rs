@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen, row_selector,
-    short_pause, sign_in, start_with_users, wait_until_live,
+    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen,
+    row_selector, short_pause, sign_in, start_with_users, wait_until_live,
 };
 
 const ERROR: &str = "[data-testid=sign-in-said]";
@@ -27,9 +27,18 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
         !page.contains(env!("CARGO_PKG_VERSION")) && !page.contains("vic"),
         "the page reveals nothing: {page}"
     );
-    for (field, hint) in [("sign-in-user", "username"), ("sign-in-password", "current-password")] {
-        let found = browser.attribute(&format!("[data-testid={field}]"), "autocomplete").await;
-        assert_eq!(found.as_deref(), Some(hint), "password managers recognise the field");
+    for (field, hint) in [
+        ("sign-in-user", "username"),
+        ("sign-in-password", "current-password"),
+    ] {
+        let found = browser
+            .attribute(&format!("[data-testid={field}]"), "autocomplete")
+            .await;
+        assert_eq!(
+            found.as_deref(),
+            Some(hint),
+            "password managers recognise the field"
+        );
     }
 
     // Known and unknown names get the same message.
@@ -38,12 +47,20 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
         browser.fill("sign-in-user", user).await;
         browser.fill("sign-in-password", "not it").await;
         browser.press_key(Key::Enter).await;
-        messages.push(browser.wait_until_text(ERROR, "the reason", |text| text.len() > 10).await);
+        messages.push(
+            browser
+                .wait_until_text(ERROR, "the reason", |text| text.len() > 10)
+                .await,
+        );
         browser
             .wait_for("the password has the focus, and is empty", async || {
                 has_focus(&browser, "[data-testid=sign-in-password]").await?;
                 let value = browser.script("return document.activeElement.value").await;
-                if value == json!("") { Ok(()) } else { Err(value.to_string()) }
+                if value == json!("") {
+                    Ok(())
+                } else {
+                    Err(value.to_string())
+                }
             })
             .await;
         if user == "ann" {
@@ -75,7 +92,11 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
     // Signed out in another window.
     let logout = fixture.console.url("/api/v1/logout");
-    browser.script(&format!("fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})")).await;
+    browser
+        .script(&format!(
+            "fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})"
+        ))
+        .await;
     browser.find(SIGN_IN_FORM).await;
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
@@ -95,19 +116,40 @@ async fn viewer_buttons_explain_missing_permission() {
     browser.click_selector(&lock).await;
     browser.find(RELEASE_BUTTON).await;
     browser.wait_until_enabled(RELEASE_BUTTON, false).await;
-    let reason = browser.attribute(RELEASE_BUTTON, "aria-description").await.unwrap_or_default();
-    assert!(reason.contains("viewer") && reason.contains("operator"), "{reason}");
+    let reason = browser
+        .attribute(RELEASE_BUTTON, "aria-description")
+        .await
+        .unwrap_or_default();
+    assert!(
+        reason.contains("viewer") && reason.contains("operator"),
+        "{reason}"
+    );
 
     // The environment is named, not only coloured.
     let label = "[data-testid=environment]";
-    browser.wait_until_text(label, "the environment", |text| text.to_lowercase().contains("prod-eu")).await;
-    assert_eq!(browser.attribute(label, "data-colour").await.as_deref(), Some("red"));
+    browser
+        .wait_until_text(label, "the environment", |text| {
+            text.to_lowercase().contains("prod-eu")
+        })
+        .await;
+    assert_eq!(
+        browser.attribute(label, "data-colour").await.as_deref(),
+        Some("red")
+    );
     assert_eq!(browser.count(&format!("{label} svg")).await, 1);
     browser.set_width(SCREEN_WIDTHS[1]).await;
     browser.click("person").await;
-    browser.wait_for_text("[data-testid=person-menu]", "viewer").await;
-    browser.wait_until_enabled("[data-testid=freeze-button]", false).await;
-    assert_eq!(browser.horizontal_overflow().await, 0, "the page scrolls sideways");
+    browser
+        .wait_for_text("[data-testid=person-menu]", "viewer")
+        .await;
+    browser
+        .wait_until_enabled("[data-testid=freeze-button]", false)
+        .await;
+    assert_eq!(
+        browser.horizontal_overflow().await,
+        0,
+        "the page scrolls sideways"
+    );
     browser.screenshot("person-390").await;
     browser.close().await;
 }
@@ -119,20 +161,32 @@ async fn freeze_disables_actions_for_all_users() {
     let (ann, bob) = (Browser::start().await, Browser::start().await);
     kazoo.hold_lock("w", "/app/locks/billing").await;
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
-        open_as(browser, &fixture.console, name, "lock?path=/app/locks/billing").await;
+        open_as(
+            browser,
+            &fixture.console,
+            name,
+            "lock?path=/app/locks/billing",
+        )
+        .await;
         browser.wait_until_enabled(RELEASE_BUTTON, true).await;
     }
 
     ann.click("person").await;
     ann.click("freeze-button").await;
-    assert!(!ann.is_enabled("[data-testid=freeze-execute]").await, "a reason is needed");
+    assert!(
+        !ann.is_enabled("[data-testid=freeze-execute]").await,
+        "a reason is needed"
+    );
     ann.fill("freeze-reason", "two people at once").await;
     ann.click("freeze-execute").await;
     for browser in [&ann, &bob] {
         let banner = browser.wait_for_text(FROZEN, "two people at once").await;
         assert!(banner.contains("ann"), "{banner}");
         browser.wait_until_enabled(RELEASE_BUTTON, false).await;
-        let reason = browser.attribute(RELEASE_BUTTON, "aria-description").await.unwrap_or_default();
+        let reason = browser
+            .attribute(RELEASE_BUTTON, "aria-description")
+            .await
+            .unwrap_or_default();
         assert!(reason.contains("two people at once"), "{reason}");
     }
     check_appearance(&ann, "frozen").await;
@@ -160,14 +214,20 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
     let signed_in = std::time::Instant::now();
     browser.click_selector(RELEASE_BUTTON).await;
-    browser.fill("plan-reason", "the payment worker hangs").await;
+    browser
+        .fill("plan-reason", "the payment worker hangs")
+        .await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_for_text(PLAN_DIALOG, "Enter a ticket.").await;
-    let hint = browser.attribute("[data-testid=plan-ticket]", "placeholder").await;
+    let hint = browser
+        .attribute("[data-testid=plan-ticket]", "placeholder")
+        .await;
     assert_eq!(hint.as_deref(), Some("INC-*"));
     browser.fill("plan-ticket", "CHG-1").await;
     browser.click("plan-execute").await;
-    browser.wait_for_text("[data-testid=plan-held]", "INC-*").await;
+    browser
+        .wait_for_text("[data-testid=plan-held]", "INC-*")
+        .await;
     browser.click("plan-look-again").await;
     browser.fill("plan-ticket", "INC-7").await;
 
@@ -177,17 +237,29 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser.find_id("plan-prove").await;
     browser.fill("prove-password", "not it").await;
     browser.click("prove-execute").await;
-    browser.wait_until_text("[data-testid=prove] [role=alert]", "the reason", |text| text.len() > 10).await;
+    browser
+        .wait_until_text("[data-testid=prove] [role=alert]", "the reason", |text| {
+            text.len() > 10
+        })
+        .await;
     browser.screenshot("sheet-prove").await;
     // Nothing was done.
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "done")
+        .await;
     short_pause().await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
-    let audit = fixture.console.sign_in("bob").await.get("/audit").await.text;
+    let audit = fixture
+        .console
+        .sign_in("bob")
+        .await
+        .get("/audit")
+        .await
+        .text;
     assert!(audit.contains("INC-7"), "{audit}");
     browser.close().await;
 }
@@ -204,7 +276,11 @@ async fn user_ends_own_sessions_elsewhere() {
     let rows = "[data-testid=sign-in-row]";
     first.find(rows).await;
     let current = first.attributes(rows, "data-current").await;
-    assert_eq!(current.iter().filter(|current| *current == "true").count(), 1, "{current:?}");
+    assert_eq!(
+        current.iter().filter(|current| *current == "true").count(),
+        1,
+        "{current:?}"
+    );
     assert_eq!(current.len(), 2);
     let current_row = first.text(&format!("{rows}[data-current=true]")).await;
     assert!(
@@ -215,11 +291,19 @@ async fn user_ends_own_sessions_elsewhere() {
     );
     check_appearance(&first, "sign-ins").await;
 
-    first.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
+    first
+        .click_selector(&format!(
+            "{rows}[data-current=false] [data-testid=end-session]"
+        ))
+        .await;
     second.find(SIGN_IN_FORM).await;
     second.clear_console_errors().await;
     first.wait_for_count(rows, 1).await;
-    assert_eq!(first.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
+    assert_eq!(
+        first.count("[data-testid=end-other-sessions]").await,
+        0,
+        "there are no other sessions"
+    );
 
     sign_in(&second, "ann").await;
     wait_until_live(&second).await;

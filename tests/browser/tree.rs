@@ -8,8 +8,8 @@ use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    assert_low_latency, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
-    wait_for_rows,
+    assert_low_latency, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to,
+    wait_for_focus, wait_for_rows,
 };
 
 const CHILDREN: usize = 100_000;
@@ -35,9 +35,14 @@ async fn tree_shows_large_directory_and_html_as_text() {
     let console = Console::start_live(&zookeeper.connect()).await;
 
     open_screen(&browser, &console, "tree").await;
-    browser.wait_for_text(&row_selector("tree", "/big"), "100\u{202f}000").await;
+    browser
+        .wait_for_text(&row_selector("tree", "/big"), "100\u{202f}000")
+        .await;
     let rows = row_paths(&browser, "tree").await;
-    assert!(!rows.contains(&"/tree/one".to_owned()), "closed directories are not loaded");
+    assert!(
+        !rows.contains(&"/tree/one".to_owned()),
+        "closed directories are not loaded"
+    );
     check_changes(&browser, &client).await;
     check_decoded_item(&browser, &client).await;
     check_html_is_text(&browser, &client).await;
@@ -48,13 +53,25 @@ async fn tree_shows_large_directory_and_html_as_text() {
 async fn check_changes(browser: &Browser, client: &Client) {
     toggle(browser, "/tree").await;
     toggle(browser, "/tree/one").await;
-    browser.click_selector(&row_selector("tree", "/tree/one/two")).await;
+    browser
+        .click_selector(&row_selector("tree", "/tree/one/two"))
+        .await;
     browser.wait_for_text(PANEL, "\"is\": \"JSON\"").await;
-    assert!(browser.location().await.ends_with("/tree?path=/tree/one/two"));
-    client.set_data("/tree/one/two", b"other data", None).await.unwrap();
+    assert!(
+        browser
+            .location()
+            .await
+            .ends_with("/tree?path=/tree/one/two")
+    );
+    client
+        .set_data("/tree/one/two", b"other data", None)
+        .await
+        .unwrap();
     browser.wait_for_text(PANEL, "other data").await;
     client.delete("/tree/one/two", None).await.unwrap();
-    browser.wait_until_gone(&row_selector("tree", "/tree/one/two")).await;
+    browser
+        .wait_until_gone(&row_selector("tree", "/tree/one/two"))
+        .await;
     browser.wait_for_text(PANEL, "Znode not found").await;
 
     let last = "[...document.querySelectorAll('[data-testid=tree-row]')].map(row => row.dataset.path)\
@@ -68,7 +85,9 @@ async fn check_changes(browser: &Browser, client: &Client) {
     }
     assert_low_latency("time until a znode is in the tree", latencies);
     toggle(browser, "/tree").await;
-    browser.wait_until_gone(&row_selector("tree", "/tree/one")).await;
+    browser
+        .wait_until_gone(&row_selector("tree", "/tree/one"))
+        .await;
 }
 
 /// An item of a Curator queue is shown without its framing, which can be switched on.
@@ -76,7 +95,12 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
     let item = "/workers/jobs/queue-0000000000";
     let data = b"{\"to\": \"ana\"}";
     let length = u32::try_from(data.len()).unwrap().to_be_bytes();
-    zookeeper::put(client, item, &[&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()).await;
+    zookeeper::put(
+        client,
+        item,
+        &[&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat(),
+    )
+    .await;
     toggle(browser, "/workers").await;
     toggle(browser, "/workers/jobs").await;
     browser.click_selector(&row_selector("tree", item)).await;
@@ -96,7 +120,11 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     browser.click_selector(&row).await;
     browser.wait_for_text(PANEL, data).await;
     short_pause().await;
-    assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "a script ran");
+    assert_eq!(
+        browser.script("return window.harmed ?? null").await,
+        Value::Null,
+        "a script ran"
+    );
     assert_eq!(browser.count("main img, main script").await, 0);
     toggle(browser, "/html").await;
 }
@@ -107,9 +135,15 @@ async fn check_large_directory(browser: &Browser) {
     browser.find(&row_selector("tree", "/big/n000000")).await;
     let rows = browser.count(ROWS).await;
     assert!(rows < 200, "{rows} rows in the page");
-    let size = browser.attribute(&row_selector("tree", "/big/n000000"), "aria-setsize").await;
+    let size = browser
+        .attribute(&row_selector("tree", "/big/n000000"), "aria-setsize")
+        .await;
     assert_eq!(size.as_deref(), Some("100000"));
-    for (fraction, what) in [(1.0, "the end"), (0.5, "the middle"), (0.0, "the beginning")] {
+    for (fraction, what) in [
+        (1.0, "the end"),
+        (0.5, "the middle"),
+        (0.0, "the beginning"),
+    ] {
         let scroll = format!(
             "const rows = document.querySelector('.rows.t-tree'); rows.scrollTop = rows.scrollHeight * {fraction}"
         );
@@ -118,11 +152,17 @@ async fn check_large_directory(browser: &Browser) {
         browser
             .wait_for(&format!("the rows at {what}"), async || {
                 let is_near = |path: &String| {
-                    let number = path.strip_prefix("/big/n").and_then(|number| number.parse::<usize>().ok());
+                    let number = path
+                        .strip_prefix("/big/n")
+                        .and_then(|number| number.parse::<usize>().ok());
                     number.is_some_and(|number| (number + 500) / 1_000 == thousands)
                 };
                 let rows = row_paths(browser, "tree").await;
-                if rows.len() < 200 && rows.iter().any(is_near) { Ok(()) } else { Err(rows) }
+                if rows.len() < 200 && rows.iter().any(is_near) {
+                    Ok(())
+                } else {
+                    Err(rows)
+                }
             })
             .await;
         if what == "the end" {
@@ -142,17 +182,33 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     open_screen(&browser, &fixture.console, "tree?path=/wide/n015000").await;
     wait_for_focus(&browser, &linked).await;
     zookeeper::put(&client, "/wide/a-new-child", b"").await;
-    browser.wait_for_attribute(&linked, "aria-posinset", "15002").await;
-    assert_eq!(has_focus(&browser, &linked).await, Ok(()), "the row stays focused when rows are added");
+    browser
+        .wait_for_attribute(&linked, "aria-posinset", "15002")
+        .await;
+    assert_eq!(
+        has_focus(&browser, &linked).await,
+        Ok(()),
+        "the row stays focused when rows are added"
+    );
     // Leptos moves the DOM nodes of the rows if they shift by more than one position.
     zookeeper::create_children(&client, "/wide", "b", 3, b"").await;
-    browser.wait_for_attribute(&linked, "aria-posinset", "15005").await;
-    assert_eq!(has_focus(&browser, &linked).await, Ok(()), "the row stays focused when it is moved");
+    browser
+        .wait_for_attribute(&linked, "aria-posinset", "15005")
+        .await;
+    assert_eq!(
+        has_focus(&browser, &linked).await,
+        Ok(()),
+        "the row stays focused when it is moved"
+    );
 
     // Tab leads to the tree even if the selected row is not rendered.
-    browser.script("document.querySelector('.rows.t-tree').scrollTop = 0").await;
+    browser
+        .script("document.querySelector('.rows.t-tree').scrollTop = 0")
+        .await;
     browser.wait_until_gone(&linked).await;
-    browser.script("document.querySelector('[data-testid=create-button]').focus()").await;
+    browser
+        .script("document.querySelector('[data-testid=create-button]').focus()")
+        .await;
     tab_to(&browser, ROWS).await;
     browser.close().await;
 }
@@ -177,7 +233,11 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
         follow_link(path).await;
         wait_for_focus(&browser, &row_selector("tree", path)).await;
         short_pause().await;
-        assert_eq!(has_focus(&browser, &row_selector("tree", path)).await, Ok(()), "{path}");
+        assert_eq!(
+            has_focus(&browser, &row_selector("tree", path)).await,
+            Ok(()),
+            "{path}"
+        );
     }
 
     // A link to a missing znode or an invalid path must not stop the visible rows from loading.
@@ -186,7 +246,9 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
     follow_link("not-a-path").await;
     toggle(&browser, "/far").await;
     browser.find(&row_selector("tree", "/far/n000000")).await;
-    browser.script("document.querySelector('.rows.t-tree').scrollTop = 1500 * 32").await;
+    browser
+        .script("document.querySelector('.rows.t-tree').scrollTop = 1500 * 32")
+        .await;
     browser.find(&row_selector("tree", "/far/n001500")).await;
     browser.close().await;
 }
@@ -196,33 +258,55 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    for (name, data) in
-        [("billing", "{\"max\": 500}"), ("importer", "a longer value than the others"), ("mail/x", "")]
-    {
+    for (name, data) in [
+        ("billing", "{\"max\": 500}"),
+        ("importer", "a longer value than the others"),
+        ("mail/x", ""),
+    ] {
         zookeeper::put(&client, &format!("/values/{name}"), data.as_bytes()).await;
     }
     fixture.console.wait_for_znode("/values/mail/x").await;
     open_screen(&browser, &fixture.console, "tree?path=/values").await;
-    wait_for_rows(&browser, "child", &["/values/billing", "/values/importer", "/values/mail"]).await;
+    wait_for_rows(
+        &browser,
+        "child",
+        &["/values/billing", "/values/importer", "/values/mail"],
+    )
+    .await;
     let billing = row_selector("child", "/values/billing");
     browser.wait_for_text(&billing, "{\"max\": 500}").await;
-    client.set_data("/values/billing", b"changed", None).await.unwrap();
+    client
+        .set_data("/values/billing", b"changed", None)
+        .await
+        .unwrap();
     browser.wait_for_text(&billing, "changed").await;
 
-    browser.click_selector("[data-testid=tree-sort] option[value=size]").await;
-    wait_for_rows(&browser, "child", &["/values/importer", "/values/billing", "/values/mail"]).await;
+    browser
+        .click_selector("[data-testid=tree-sort] option[value=size]")
+        .await;
+    wait_for_rows(
+        &browser,
+        "child",
+        &["/values/importer", "/values/billing", "/values/mail"],
+    )
+    .await;
     toggle(&browser, "/values").await;
     browser.find(&row_selector("tree", "/values/mail")).await;
     browser.fill("filter", "B").await;
     wait_for_rows(&browser, "child", &["/values/billing"]).await;
-    browser.wait_until_gone(&row_selector("tree", "/values/mail")).await;
+    browser
+        .wait_until_gone(&row_selector("tree", "/values/mail"))
+        .await;
     browser.wait_for_text("main", "1 match in /values").await;
 
     // The filter stays while its results are opened, and ends with another directory.
     browser.click_selector(&billing).await;
     browser.wait_for_text(PANEL, "changed").await;
     wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
-    assert_eq!(browser.count(&row_selector("tree", "/values/mail")).await, 0);
+    assert_eq!(
+        browser.count(&row_selector("tree", "/values/mail")).await,
+        0
+    );
     browser.click_selector(&row_selector("tree", "/")).await;
     browser.find(&row_selector("tree", "/values/mail")).await;
     assert!(!browser.location().await.contains("q="));
@@ -239,10 +323,14 @@ async fn data_of_a_parent_is_shown_beside_its_children() {
     fixture.console.wait_for_znode("/parent/child").await;
     open_screen(&browser, &fixture.console, "tree?path=/parent").await;
     wait_for_rows(&browser, "child", &["/parent/child"]).await;
-    browser.wait_for_exact_text("pre.data", "its own data").await;
+    browser
+        .wait_for_exact_text("pre.data", "its own data")
+        .await;
     browser.close().await;
 }
 
 async fn toggle(browser: &Browser, path: &str) {
-    browser.click_selector(&format!("{} .twist", row_selector("tree", path))).await;
+    browser
+        .click_selector(&format!("{} .twist", row_selector("tree", path)))
+        .await;
 }

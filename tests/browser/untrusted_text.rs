@@ -12,8 +12,8 @@ use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text, row_selector,
-    start_with_users,
+    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text,
+    row_selector, start_with_users,
 };
 
 /// Returns scripts that ran, elements that were injected, and invisible characters.
@@ -48,11 +48,17 @@ async fn assert_harmless(browser: &Browser, what: &str) {
 }
 
 async fn navigate(browser: &Browser, url: &str) {
-    browser.client().execute(NAVIGATE, vec![json!(url)]).await.unwrap();
+    browser
+        .client()
+        .execute(NAVIGATE, vec![json!(url)])
+        .await
+        .unwrap();
 }
 
 async fn wait_for_drawing(browser: &Browser) {
-    browser.async_script("requestAnimationFrame(() => requestAnimationFrame(done))").await;
+    browser
+        .async_script("requestAnimationFrame(() => requestAnimationFrame(done))")
+        .await;
 }
 
 /// Checks all rows of a list, and returns how many there are.
@@ -86,22 +92,47 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
         .filter(|text| !text.contains('/') && root.child(text).is_ok())
         .cloned()
         .collect();
-    for directory in ["/hostile", "/hostile/tree", "/hostile/data", "/hostile/locks"] {
+    for directory in [
+        "/hostile",
+        "/hostile/tree",
+        "/hostile/data",
+        "/hostile/locks",
+    ] {
         client.mkdir(directory, &PERSISTENT).await.unwrap();
     }
     for (index, text) in texts.iter().enumerate() {
         let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
-        let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, id)];
+        let acls = [
+            Acl::new(Permission::ALL, AuthId::anyone()),
+            Acl::new(Permission::READ, id),
+        ];
         let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
-        client.create(&format!("/hostile/data/n{index:03}"), text.as_bytes(), &mode).await.unwrap();
+        client
+            .create(
+                &format!("/hostile/data/n{index:03}"),
+                text.as_bytes(),
+                &mode,
+            )
+            .await
+            .unwrap();
     }
     for (index, name) in names.iter().enumerate() {
-        client.create(&format!("/hostile/tree/{name}"), name.as_bytes(), &PERSISTENT).await.unwrap();
+        client
+            .create(
+                &format!("/hostile/tree/{name}"),
+                name.as_bytes(),
+                &PERSISTENT,
+            )
+            .await
+            .unwrap();
         let lock = format!("/hostile/locks/{name}");
         client.create(&lock, b"", &PERSISTENT).await.unwrap();
         let identity = &texts[index % texts.len()];
         let contender = format!("{lock}/{index:032x}__lock__0000000000");
-        client.create(&contender, identity.as_bytes(), &EPHEMERAL).await.unwrap();
+        client
+            .create(&contender, identity.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
     }
     names
 }
@@ -119,16 +150,28 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     open_as(&browser, &fixture.console, "bob", "tree?path=/hostile/tree").await;
     expand(&browser, "/hostile").await;
     expand(&browser, "/hostile/tree").await;
-    browser.find("[data-testid=tree-row][data-path^='/hostile/tree/']").await;
+    browser
+        .find("[data-testid=tree-row][data-path^='/hostile/tree/']")
+        .await;
     let seen = scroll_through(&browser, "the tree").await;
-    assert!(seen > names.len(), "{seen} of {} rows were checked", names.len());
+    assert!(
+        seen > names.len(),
+        "{seen} of {} rows were checked",
+        names.len()
+    );
 
     for (index, text) in untrusted_strings().iter().enumerate() {
         let path = format!("/hostile/data/n{index:03}");
-        navigate(&browser, &format!("/c/test/tree?path={}", encode_query(&path))).await;
+        navigate(
+            &browser,
+            &format!("/c/test/tree?path={}", encode_query(&path)),
+        )
+        .await;
         let name = format!("n{index:03}");
         browser.wait_for_text(".crumbs", &name).await;
-        browser.wait_for_text("[data-testid=node-panel]", "Access").await;
+        browser
+            .wait_for_text("[data-testid=node-panel]", "Access")
+            .await;
         assert_harmless(&browser, &format!("{path}: {text:?}")).await;
     }
     for name in &names {
@@ -146,7 +189,10 @@ async fn untrusted_text_is_harmless_on_every_screen() {
         open_screen(&browser, &fixture.console, screen).await;
         browser.wait_until_gone("main .bone").await;
         let seen = scroll_through(&browser, screen).await;
-        assert!(screen != "locks" || seen >= names.len(), "{seen} locks were checked");
+        assert!(
+            screen != "locks" || seen >= names.len(),
+            "{seen} locks were checked"
+        );
     }
     check_dialogs(&browser, &fixture, &names).await;
     check_prototype_names(&browser).await;
@@ -156,7 +202,11 @@ async fn untrusted_text_is_harmless_on_every_screen() {
 async fn open_lock(browser: &Browser, index: usize, name: &str) {
     let path = encode_query(&format!("/hostile/locks/{name}"));
     navigate(browser, &format!("/c/test/lock?path={path}")).await;
-    browser.find(&format!("[data-testid=holder][data-path*='{index:032x}__lock__']")).await;
+    browser
+        .find(&format!(
+            "[data-testid=holder][data-path*='{index:032x}__lock__']"
+        ))
+        .await;
 }
 
 async fn expand(browser: &Browser, path: &str) {
@@ -175,15 +225,26 @@ async fn write_untrusted_reasons(console: &Console) {
     let reasons: Vec<&String> = texts.iter().filter(is_valid_reason).collect();
     assert!(reasons.len() > 150);
     for (index, reason) in reasons.iter().enumerate() {
-        let reply = bob.post("/freeze", &json!({"on": index % 2 == 0, "reason": reason})).await;
+        let reply = bob
+            .post("/freeze", &json!({"on": index % 2 == 0, "reason": reason}))
+            .await;
         assert_eq!(reply.status, 200, "{reason:?}: {}", reply.text);
     }
-    bob.post("/freeze", &json!({"on": true, "reason": "<b data-evil>x</b>\u{202e}pots"})).await;
+    bob.post(
+        "/freeze",
+        &json!({"on": true, "reason": "<b data-evil>x</b>\u{202e}pots"}),
+    )
+    .await;
 }
 
 async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     let bob = fixture.console.sign_in("bob").await;
-    assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "go on"})).await.status, 200);
+    assert_eq!(
+        bob.post("/freeze", &json!({"on": false, "reason": "go on"}))
+            .await
+            .status,
+        200
+    );
     open_screen(browser, &fixture.console, "locks").await;
     for (index, name) in names.iter().enumerate().step_by(7) {
         open_lock(browser, index, name).await;
@@ -194,7 +255,10 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
         close_plan(browser).await;
     }
     // The user agent, in the user's list of sessions.
-    let other = fixture.console.request("POST", "/login").headers(fixture.console.site_headers());
+    let other = fixture
+        .console
+        .request("POST", "/login")
+        .headers(fixture.console.site_headers());
     let other = other
         .header("user-agent", "<b data-evil>x</b>")
         .json(&json!({"user": "bob", "password": harness::user::PASSWORD}));
@@ -202,7 +266,9 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     open_screen(browser, &fixture.console, "locks").await;
     browser.click("person").await;
     browser.click("sign-ins-button").await;
-    browser.wait_for_text("[data-testid=sign-ins-dialog]", "data-evil").await;
+    browser
+        .wait_for_text("[data-testid=sign-ins-dialog]", "data-evil")
+        .await;
     assert_harmless(browser, "the list of sessions").await;
 }
 
@@ -213,14 +279,26 @@ async fn check_prototype_names(browser: &Browser) {
         .enumerate()
         .filter(|(_, text)| text.contains("__proto__") || text.contains("constructor"))
     {
-        navigate(browser, &format!("/c/test/tree?path=/hostile/data/n{index:03}")).await;
-        let key = if text.contains("__proto__") { "__proto__" } else { "constructor" };
-        browser.wait_for_text("[data-testid=node-panel] pre", key).await;
+        navigate(
+            browser,
+            &format!("/c/test/tree?path=/hostile/data/n{index:03}"),
+        )
+        .await;
+        let key = if text.contains("__proto__") {
+            "__proto__"
+        } else {
+            "constructor"
+        };
+        browser
+            .wait_for_text("[data-testid=node-panel] pre", key)
+            .await;
         assert_harmless(browser, text).await;
     }
     for name in ["__proto__", "constructor", "toString"] {
         navigate(browser, &format!("/c/test/tree?path=/hostile/tree/{name}")).await;
-        browser.wait_for_text("[data-testid=node-panel]", name).await;
+        browser
+            .wait_for_text("[data-testid=node-panel]", name)
+            .await;
     }
 }
 
@@ -238,8 +316,10 @@ async fn page_and_server_escape_the_same_characters() {
         }
         return found;";
     let page: Vec<u32> = browser.script_as(script).await;
-    let server: Vec<u32> =
-        ('\0'..=char::MAX).filter(|c| zooscope_protocol::escape::is_invisible(*c)).map(u32::from).collect();
+    let server: Vec<u32> = ('\0'..=char::MAX)
+        .filter(|c| zooscope_protocol::escape::is_invisible(*c))
+        .map(u32::from)
+        .collect();
     assert_eq!(page, server);
     // All DOM interfaces escape the text.
     let scripts = "
@@ -254,7 +334,10 @@ async fn page_and_server_escape_the_same_characters() {
         document.title = before;
         box.setAttribute('data-path', c);
         return [new Set(shown).size, shown[0], box.dataset.path === c];";
-    assert_eq!(browser.script(scripts).await, json!([1, "a\\u{202e}b", true]));
+    assert_eq!(
+        browser.script(scripts).await,
+        json!([1, "a\\u{202e}b", true])
+    );
     browser.close().await;
 }
 
@@ -271,8 +354,14 @@ async fn injected_script_does_not_run() {
             "markup with a handler",
             "document.body.insertAdjacentHTML('beforeend', '<p onclick=\"harmed=1\">x</p>')",
         ),
-        ("an image", "document.createElement('div').innerHTML = '<img src=x onerror=harmed=1>'"),
-        ("a fragment", "document.createRange().createContextualFragment('<script>harmed=1</' + 'script>')"),
+        (
+            "an image",
+            "document.createElement('div').innerHTML = '<img src=x onerror=harmed=1>'",
+        ),
+        (
+            "a fragment",
+            "document.createRange().createContextualFragment('<script>harmed=1</' + 'script>')",
+        ),
         (
             "a script's text",
             "const s = document.createElement('script'); s.text = 'harmed=1'; document.body.append(s)",
@@ -282,16 +371,23 @@ async fn injected_script_does_not_run() {
             "const s = document.createElement('script'); s.src = 'http://evil.test/x.js'; document.body.append(s)",
         ),
         ("an evaluation", "window.setTimeout('harmed=1', 0)"),
-        ("another policy", "trustedTypes.createPolicy('other', {createHTML: x => x})"),
+        (
+            "another policy",
+            "trustedTypes.createPolicy('other', {createHTML: x => x})",
+        ),
         (
             "a frame's markup",
             "document.createElement('iframe').srcdoc = '<script>parent.harmed=1</' + 'script>'",
         ),
     ];
     for (what, attempt) in attempts {
-        let script = format!("try {{ {attempt}; return 'no error' }} catch (error) {{ return error.name }}");
+        let script =
+            format!("try {{ {attempt}; return 'no error' }} catch (error) {{ return error.name }}");
         let result = browser.script(&script).await;
-        assert!(["TypeError", "EvalError"].contains(&result.as_str().unwrap()), "{what}: {result}");
+        assert!(
+            ["TypeError", "EvalError"].contains(&result.as_str().unwrap()),
+            "{what}: {result}"
+        );
     }
     let inline = "
         const script = document.createElement('script');
@@ -307,7 +403,11 @@ async fn injected_script_does_not_run() {
         button.click();";
     browser.script(inline).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "no script ran");
+    assert_eq!(
+        browser.script("return window.harmed ?? null").await,
+        Value::Null,
+        "no script ran"
+    );
     let violations = browser.csp_violations().await.join("\n");
     assert!(
         violations.contains("require-trusted-types-for") && violations.contains("script-src"),
@@ -328,11 +428,20 @@ async fn lookalike_name_does_not_confirm_plan() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     // Without escaping it would look like `payments`.
-    let (queue, name) = ("/spoof/pay\u{202e}stnem\u{202c}", "pay\\u{202e}stnem\\u{202c}");
+    let (queue, name) = (
+        "/spoof/pay\u{202e}stnem\u{202c}",
+        "pay\\u{202e}stnem\\u{202c}",
+    );
     kazoo.create_client("q", "Queue", queue, json!({})).await;
     kazoo.put("q", "one").await;
     browser.record_csp_violations().await;
-    open_as(&browser, &fixture.console, "bob", &format!("queue?path={}", encode_query(queue))).await;
+    open_as(
+        &browser,
+        &fixture.console,
+        "bob",
+        &format!("queue?path={}", encode_query(queue)),
+    )
+    .await;
     browser.click("put-button").await;
     browser.fill("put-data", "two").await;
     browser.click("put-review").await;
@@ -340,14 +449,21 @@ async fn lookalike_name_does_not_confirm_plan() {
     assert_harmless(&browser, "the plan").await;
     browser.fill("plan-reason", "a test").await;
     for other in ["payments", "paystnem", queue.rsplit('/').next().unwrap()] {
-        browser.script("document.querySelector('[data-testid=plan-confirm]').value = ''").await;
+        browser
+            .script("document.querySelector('[data-testid=plan-confirm]').value = ''")
+            .await;
         browser.fill("plan-confirm", other).await;
         browser.wait_for_text(PLAN_DIALOG, "The text is not").await;
-        assert!(!browser.is_enabled(EXECUTE).await, "{other:?} does not confirm it");
+        assert!(
+            !browser.is_enabled(EXECUTE).await,
+            "{other:?} does not confirm it"
+        );
     }
     browser.fill("plan-confirm", name).await;
     browser.wait_until_enabled(EXECUTE, true).await;
     browser.click_selector(EXECUTE).await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "done")
+        .await;
     browser.close().await;
 }

@@ -35,20 +35,36 @@ async fn url_restores_its_screen() {
         kazoo.create("ann", lock, "Lock", lock, json!({})).await;
         kazoo.hold(lock).await;
     }
-    kazoo.create("ann", "queue", "Queue", "/addresses/queue", json!({})).await;
+    kazoo
+        .create("ann", "queue", "Queue", "/addresses/queue", json!({}))
+        .await;
     kazoo.put("queue", "work").await;
-    let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1).await.remove(0);
+    let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1)
+        .await
+        .remove(0);
     fixture.console.wait_for_items("/addresses/queue", 1).await;
     let path = encode_query("/addresses/ü&=?#");
 
     for (screen, expected) in [
         ("overview", "Overview"),
-        ("locks?q=/addresses/&sort=path", "/addresses/a b true|/addresses/a b false"),
-        (&format!("lock?path={path}&q=/addresses/&sort=held"), "/addresses/ü&=?# true"),
+        (
+            "locks?q=/addresses/&sort=path",
+            "/addresses/a b true|/addresses/a b false",
+        ),
+        (
+            &format!("lock?path={path}&q=/addresses/&sort=held"),
+            "/addresses/ü&=?# true",
+        ),
         ("queues?q=/addresses/&sort=depth", "/addresses/queue false"),
-        (&format!("queue?path=/addresses/queue&item={item}&q=/addresses/"), "peek"),
+        (
+            &format!("queue?path=/addresses/queue&item={item}&q=/addresses/"),
+            "peek",
+        ),
         (&format!("tree?path={path}"), "/addresses/ü&=?# true"),
-        ("events?q=path%3A/addresses/queue/%2A%2A%20type%3Acreated", "created"),
+        (
+            "events?q=path%3A/addresses/queue/%2A%2A%20type%3Acreated",
+            "created",
+        ),
         (&format!("waits?session={session}"), "session-page"),
         (&format!("sessions?q={session}"), session.as_str()),
         (&format!("session?id={session}&q={session}"), "session-page"),
@@ -64,10 +80,18 @@ async fn url_restores_its_screen() {
         if fixture.console.url(&location) != url {
             browser.open("about:blank").await;
             browser.open(&fixture.console.url(&location)).await;
-            assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+            assert_eq!(
+                stable_screen_state(&browser, expected).await,
+                first,
+                "{screen}"
+            );
         }
         browser.reload().await;
-        assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+        assert_eq!(
+            stable_screen_state(&browser, expected).await,
+            first,
+            "{screen}"
+        );
         assert_eq!(browser.location().await, location, "the address stays");
         let link = ".bar [aria-label='Copy link to this page']";
         assert_eq!(browser.count(link).await, 1, "{screen} has a link button");
@@ -77,9 +101,13 @@ async fn url_restores_its_screen() {
     stable_screen_state(&browser, "Overview").await;
     assert_eq!(browser.location().await, "/c/test/overview");
     browser.open(&fixture.console.url("/c/nowhere/locks")).await;
-    browser.wait_for_text("[data-testid=notice]", "Available clusters: test.").await;
+    browser
+        .wait_for_text("[data-testid=notice]", "Available clusters: test.")
+        .await;
     browser.open(&fixture.console.url("/c/test/nothing")).await;
-    browser.wait_for_text("[data-testid=empty]", "Page not found").await;
+    browser
+        .wait_for_text("[data-testid=empty]", "Page not found")
+        .await;
     // The browser logs an error for each refused stream of the unknown cluster.
     browser.clear_console_errors().await;
     browser.close().await;
@@ -95,9 +123,13 @@ async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
             tokio::time::sleep(Duration::from_millis(200)).await;
             let state: String = browser.script_as(SCREEN_STATE).await;
             let is_stable = std::mem::replace(&mut before, state.clone()) == state;
-            let complete =
-                state.contains("\"placeholders\":0") && expected.split('|').any(|text| state.contains(text));
-            if is_stable && complete { Ok(state) } else { Err(state) }
+            let complete = state.contains("\"placeholders\":0")
+                && expected.split('|').any(|text| state.contains(text));
+            if is_stable && complete {
+                Ok(state)
+            } else {
+                Err(state)
+            }
         })
         .await
 }

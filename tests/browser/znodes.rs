@@ -8,8 +8,8 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, close_plan_by_keyboard, confirm_plan, execute_by_keyboard, open_screen, press, row_selector,
-    short_pause, type_into, wait_for_focus,
+    OUTCOME, close_plan_by_keyboard, confirm_plan, execute_by_keyboard, open_screen, press,
+    row_selector, short_pause, type_into, wait_for_focus,
 };
 
 /// In the panel of the selected znode.
@@ -69,7 +69,9 @@ async fn znode_is_created_in_each_width() {
         browser.click("create-review").await;
         confirm_plan(&browser, "a test", "").await;
         browser.click("plan-close").await;
-        browser.find(&row_selector("child", &format!("/widths/{width}"))).await;
+        browser
+            .find(&row_selector("child", &format!("/widths/{width}")))
+            .await;
     }
     check_appearance(&browser, "directory").await;
     browser.click_selector(MENU_BUTTON).await;
@@ -87,8 +89,18 @@ async fn refused_deletion_keeps_the_row() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     // The children cannot be deleted.
-    let acl = [Acl::new(Permission::READ | Permission::CREATE, AuthId::anyone())];
-    client.create("/guarded", b"", &CreateMode::Persistent.with_acls(Acls::new(&acl))).await.unwrap();
+    let acl = [Acl::new(
+        Permission::READ | Permission::CREATE,
+        AuthId::anyone(),
+    )];
+    client
+        .create(
+            "/guarded",
+            b"",
+            &CreateMode::Persistent.with_acls(Acls::new(&acl)),
+        )
+        .await
+        .unwrap();
     zookeeper::put(&client, "/guarded/config", b"value").await;
     fixture.console.wait_for_znode("/guarded/config").await;
     open_screen(&browser, &fixture.console, "tree?path=/guarded/config").await;
@@ -97,15 +109,24 @@ async fn refused_deletion_keeps_the_row() {
     browser.fill("plan-reason", "a test").await;
     browser.fill("plan-confirm", "config").await;
     browser.click("plan-execute").await;
-    browser.wait_for_attribute(OUTCOME, "data-outcome", "refused").await;
+    browser
+        .wait_for_attribute(OUTCOME, "data-outcome", "refused")
+        .await;
     browser.click("plan-close").await;
     short_pause().await;
-    assert_eq!(browser.count(&row_selector("tree", "/guarded/config")).await, 1);
+    assert_eq!(
+        browser
+            .count(&row_selector("tree", "/guarded/config"))
+            .await,
+        1
+    );
     browser.close().await;
 }
 
 async fn open_menu(browser: &Browser) {
     let event = "new KeyboardEvent('keydown', {key: 'F10', shiftKey: true, bubbles: true})";
-    browser.script(&format!("document.activeElement.dispatchEvent({event})")).await;
+    browser
+        .script(&format!("document.activeElement.dispatchEvent({event})"))
+        .await;
     browser.find("[data-testid=znode-copy]").await;
 }

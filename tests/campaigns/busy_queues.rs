@@ -21,7 +21,9 @@ async fn consume_all(
     work_time: Duration,
 ) -> Vec<String> {
     let client = fixture.client().await;
-    kazoo.create_client(name, "LockingQueue", queue, json!({})).await;
+    kazoo
+        .create_client(name, "LockingQueue", queue, json!({}))
+        .await;
     let mut consumed = Vec::new();
     loop {
         match kazoo.take(name).await.as_str() {
@@ -30,7 +32,12 @@ async fn consume_all(
                 tokio::time::sleep(work_time).await;
                 assert!(kazoo.finish(name).await, "{data}");
             }
-            None if child_names(&client, &format!("{queue}/entries")).await.is_empty() => return consumed,
+            None if child_names(&client, &format!("{queue}/entries"))
+                .await
+                .is_empty() =>
+            {
+                return consumed;
+            }
             None => {}
         }
     }
@@ -40,7 +47,11 @@ fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
     let mut consumed: Vec<String> = consumed.into_iter().flatten().collect();
     consumed.sort();
     let expected: BTreeSet<String> = (0..count).map(|number| format!("item {number}")).collect();
-    assert_eq!(consumed, expected.into_iter().collect::<Vec<_>>(), "every item is consumed once");
+    assert_eq!(
+        consumed,
+        expected.into_iter().collect::<Vec<_>>(),
+        "every item is consumed once"
+    );
 }
 
 #[tokio::test]
@@ -51,27 +62,47 @@ async fn bulk_skips_items_taken_by_consumers() {
     create_items(&client, "/busy/queue/entries", "item", 300).await;
     zookeeper::put(&client, "/busy/queue/taken", b"").await;
     console.wait_for_items("/busy/queue", 300).await;
-    let requeue = BulkAction::Requeue { priority: None, not_before: None };
-    let plan = console.plan_bulk(&bulk_request(requeue, "/busy/queue", None)).await.unwrap();
+    let requeue = BulkAction::Requeue {
+        priority: None,
+        not_before: None,
+    };
+    let plan = console
+        .plan_bulk(&bulk_request(requeue, "/busy/queue", None))
+        .await
+        .unwrap();
     let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
-    console.start_bulk(&plan.digest, &confirmation("300", "busy")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("300", "busy"))
+        .await
+        .unwrap();
     // Make sure that the bulk action and the consumers overlap.
     eventually("some items are moved", BULK_TIMEOUT, async || {
         let progress = console.bulk(&plan.digest).await;
-        if progress.done > 0 { Ok(()) } else { Err(progress.left) }
+        if progress.done > 0 {
+            Ok(())
+        } else {
+            Err(progress.left)
+        }
     })
     .await;
     let moving = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT);
-    let (moved, first, second, third) = tokio::join!(moving, consume("a"), consume("b"), consume("c"));
-    assert_eq!((moved.failed, moved.unknown, moved.left), (0, 0, 0), "{:?}", moved.because);
+    let (moved, first, second, third) =
+        tokio::join!(moving, consume("a"), consume("b"), consume("c"));
+    assert_eq!(
+        (moved.failed, moved.unknown, moved.left),
+        (0, 0, 0),
+        "{:?}",
+        moved.because
+    );
     assert!(moved.done > 0, "some items are moved: {moved:?}");
     assert_consumed_once([first, second, third], 300);
-    let queue =
-        eventually("the queue is empty", TIMEOUT, async || match console.queue("/busy/queue").await {
+    let queue = eventually("the queue is empty", TIMEOUT, async || {
+        match console.queue("/busy/queue").await {
             Some(queue) if queue.queue.depth == 0 => Ok(queue),
             other => Err(other),
-        })
-        .await;
+        }
+    })
+    .await;
     assert_eq!(queue.queue.in_flight, Some(0));
 }
 
@@ -83,7 +114,15 @@ async fn requeues_beside_consumers_lose_no_items() {
     create_items(&client, "/total/queue/entries", "item", 80).await;
     zookeeper::put(&client, "/total/queue/taken", b"").await;
     console.wait_for_items("/total/queue", 80).await;
-    let consume = |name| consume_all(&fixture, &kazoo, "/total/queue", name, Duration::from_millis(150));
+    let consume = |name| {
+        consume_all(
+            &fixture,
+            &kazoo,
+            "/total/queue",
+            name,
+            Duration::from_millis(150),
+        )
+    };
     let requeue = async {
         let (mut moved, mut round) = (0, 0);
         loop {
@@ -93,14 +132,21 @@ async fn requeues_beside_consumers_lose_no_items() {
             }
             round += 1;
             // Alternate between items that consumers take soon, and others.
-            let index = if round % 2 == 0 { round % 7 } else { items.len() / 2 };
+            let index = if round % 2 == 0 {
+                round % 7
+            } else {
+                items.len() / 2
+            };
             let item = items.swap_remove(index.min(items.len() - 1));
-            let Ok(plan) = console.plan(&requeue_action(&item)).await else { continue };
+            let Ok(plan) = console.plan(&requeue_action(&item)).await else {
+                continue;
+            };
             let executed = console.execute_plan(&plan, &format!("total-{round}")).await;
             moved += usize::from(executed.is_ok_and(|executed| executed.outcome == Outcome::Done));
         }
     };
-    let (moved, first, second, third) = tokio::join!(requeue, consume("a"), consume("b"), consume("c"));
+    let (moved, first, second, third) =
+        tokio::join!(requeue, consume("a"), consume("b"), consume("c"));
     assert!(moved > 3, "{moved} items were moved");
     assert_consumed_once([first, second, third], 80);
 }

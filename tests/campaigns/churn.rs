@@ -10,8 +10,12 @@ use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
 
 /// Name, kind and number of contenders.
-const LOCKS: [(&str, &str, usize); 4] =
-    [("mutex", "", 4), ("busy", "", 3), ("rw", "rw", 4), ("semaphore", "semaphore", 4)];
+const LOCKS: [(&str, &str, usize); 4] = [
+    ("mutex", "", 4),
+    ("busy", "", 3),
+    ("rw", "rw", 4),
+    ("semaphore", "semaphore", 4),
+];
 
 /// Path, holders and waiters.
 fn summary(lock: &Lock) -> (String, u32, u32) {
@@ -31,9 +35,13 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
                 "semaphore" => semaphore,
                 _ => mutex,
             };
-            peer.create_client(&object, kind, &path, json!({"leases": 2})).await;
+            peer.create_client(&object, kind, &path, json!({"leases": 2}))
+                .await;
             let (hold, rest) = (7 + 5 * number, 3 + 2 * number);
-            peer.command(json!({"do": "turns", "object": object, "hold_ms": hold, "rest_ms": rest})).await;
+            peer.command(
+                json!({"do": "turns", "object": object, "hold_ms": hold, "rest_ms": rest}),
+            )
+            .await;
         }
         paths.push(path);
     }
@@ -44,18 +52,43 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
 async fn console_matches_clients_after_churn() {
     let fixture = Fixture::start().await;
     let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
-    let kazoo_locks = start_lock_loops(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
-    let curator_locks =
-        start_lock_loops(&curator, ["InterProcessMutex", "ReadLock", "WriteLock", "InterProcessSemaphoreV2"])
-            .await;
+    let kazoo_locks =
+        start_lock_loops(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
+    let curator_locks = start_lock_loops(
+        &curator,
+        [
+            "InterProcessMutex",
+            "ReadLock",
+            "WriteLock",
+            "InterProcessSemaphoreV2",
+        ],
+    )
+    .await;
     kazoo.connect_client("producer").await;
-    kazoo.create("producer", "queue", "Queue", "/churn/queue", json!({})).await;
-    kazoo.create("producer", "locking", "LockingQueue", "/churn/locking", json!({})).await;
+    kazoo
+        .create("producer", "queue", "Queue", "/churn/queue", json!({}))
+        .await;
+    kazoo
+        .create(
+            "producer",
+            "locking",
+            "LockingQueue",
+            "/churn/locking",
+            json!({}),
+        )
+        .await;
 
     let mut stream = StreamClient::open(&fixture.console).await;
-    let view = View::Locks { query: "/churn".to_owned(), sort: LockSort::Path, limit: 100 };
+    let view = View::Locks {
+        query: "/churn".to_owned(),
+        sort: LockSort::Path,
+        limit: 100,
+    };
     let id = stream.subscribe(view).await;
-    let (start, limit) = (Instant::now(), wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60));
+    let (start, limit) = (
+        Instant::now(),
+        wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60),
+    );
     let mut puts = 0;
     while start.elapsed() < limit {
         for queue in ["queue", "locking"] {
@@ -80,12 +113,24 @@ async fn console_matches_clients_after_churn() {
         matching_lock(&fixture.console, &curator, path).await;
     }
     for (object, path) in [("queue", "/churn/queue"), ("locking", "/churn/locking")] {
-        let length = kazoo.command(json!({"do": "length", "object": object})).await["length"].as_u64();
+        let length = kazoo
+            .command(json!({"do": "length", "object": object}))
+            .await["length"]
+            .as_u64();
         let url = format!("/clusters/test/queues/at?path={path}");
-        fixture.console.wait_for_json(&url, |queue: &Value| queue["depth"].as_u64() == length).await;
+        fixture
+            .console
+            .wait_for_json(&url, |queue: &Value| queue["depth"].as_u64() == length)
+            .await;
     }
 
-    let mut expected: Vec<_> = fixture.console.locks().await.iter().map(|body| summary(&body.lock)).collect();
+    let mut expected: Vec<_> = fixture
+        .console
+        .locks()
+        .await
+        .iter()
+        .map(|body| summary(&body.lock))
+        .collect();
     expected.retain(|(path, ..)| path.starts_with("/churn"));
     expected.sort();
     stream
@@ -94,5 +139,11 @@ async fn console_matches_clients_after_churn() {
         })
         .await;
     let observer = fixture.client().await;
-    harness::tree::assert_matches_tree(&fixture.console, &observer, "/churn", Duration::from_secs(5)).await;
+    harness::tree::assert_matches_tree(
+        &fixture.console,
+        &observer,
+        "/churn",
+        Duration::from_secs(5),
+    )
+    .await;
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use harness::bulk::bulk_request;
 use harness::bulk::{bulk_deletion, restore_job};
-use harness::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
+use harness::queue_fixture::{
+    child_names, count_items, create_items, dead_letter_action, requeue_action,
+};
 use harness::tree::assert_matches_tree;
 use harness::tree::read_tree;
 use harness::wait::env_count;
@@ -20,10 +22,23 @@ use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::bulk::BulkAction;
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.
-const FAILPOINTS: [&str; 9] =
-    ["reviewed", "intent", "read", "prepared", "kept", "read_again", "committed", "concluded", "in_flight"];
-const OPERATIONS: [Operation; 4] =
-    [Operation::Requeue, Operation::DeadLetter, Operation::Bulk, Operation::DeleteTree];
+const FAILPOINTS: [&str; 9] = [
+    "reviewed",
+    "intent",
+    "read",
+    "prepared",
+    "kept",
+    "read_again",
+    "committed",
+    "concluded",
+    "in_flight",
+];
+const OPERATIONS: [Operation; 4] = [
+    Operation::Requeue,
+    Operation::DeadLetter,
+    Operation::Bulk,
+    Operation::DeleteTree,
+];
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -46,23 +61,48 @@ fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
     // Steps of 23 visit every combination before one repeats.
     let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
     let index = usize::try_from(round * 23 % all).unwrap();
-    let victim = if index % 2 == 0 { Victim::Console } else { Victim::ZooKeeper };
-    (OPERATIONS[index / 2 % OPERATIONS.len()], FAILPOINTS[index / 2 / OPERATIONS.len()], victim)
+    let victim = if index % 2 == 0 {
+        Victim::Console
+    } else {
+        Victim::ZooKeeper
+    };
+    (
+        OPERATIONS[index / 2 % OPERATIONS.len()],
+        FAILPOINTS[index / 2 / OPERATIONS.len()],
+        victim,
+    )
 }
 
 #[test]
 fn every_crash_case_occurs() {
-    let all: BTreeSet<String> = (0..72).map(|round| format!("{:?}", crash_case(round))).collect();
+    let all: BTreeSet<String> = (0..72)
+        .map(|round| format!("{:?}", crash_case(round)))
+        .collect();
     assert_eq!(all.len(), 72);
     let points: BTreeSet<&str> = (0..25).map(|round| crash_case(round).1).collect();
-    assert_eq!(points.len(), FAILPOINTS.len(), "25 rounds cover every failpoint");
+    assert_eq!(
+        points.len(),
+        FAILPOINTS.len(),
+        "25 rounds cover every failpoint"
+    );
 }
 
 /// Returns the digest of a bulk action.
-async fn start_operation(console: &Console, operation: Operation, queue: &str, key: &str) -> Option<String> {
+async fn start_operation(
+    console: &Console,
+    operation: Operation,
+    queue: &str,
+    key: &str,
+) -> Option<String> {
     if operation == Operation::Bulk {
-        let plan = console.plan_bulk(&bulk_request(BulkAction::DeadLetter {}, queue, None)).await.unwrap();
-        console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key)).await.unwrap();
+        let plan = console
+            .plan_bulk(&bulk_request(BulkAction::DeadLetter {}, queue, None))
+            .await
+            .unwrap();
+        console
+            .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key))
+            .await
+            .unwrap();
         return Some(plan.digest);
     }
     let item = console.items(queue).await.remove(1);
@@ -72,13 +112,24 @@ async fn start_operation(console: &Console, operation: Operation, queue: &str, k
         Operation::DeleteTree => Action::DeleteTree(console.wait_for_target(queue).await),
     };
     let plan = console.plan(&action).await.unwrap();
-    tokio::spawn(console.execution_request(&plan.digest, &confirmation(&plan.confirm.expected, key)).send());
+    tokio::spawn(
+        console
+            .execution_request(&plan.digest, &confirmation(&plan.confirm.expected, key))
+            .send(),
+    );
     None
 }
 
 /// Stops the console when it reaches a failpoint for the nth time.
 fn arm(console: &Console, point: &str, nth: u32) {
-    console.arm_failpoint(if point == "in_flight" { "read_again" } else { point }, nth);
+    console.arm_failpoint(
+        if point == "in_flight" {
+            "read_again"
+        } else {
+            point
+        },
+        nth,
+    );
 }
 
 async fn wait_for_failpoint(console: &Console, point: &str, round: u32) {
@@ -90,10 +141,14 @@ async fn wait_for_failpoint(console: &Console, point: &str, round: u32) {
 }
 
 async fn wait_for_outcomes(console: &Console, what: &str) {
-    eventually(&format!("{what}: every intent has an outcome"), RECOVERY_TIMEOUT, async || {
-        let open = open_intents(console).await;
-        if open.is_empty() { Ok(()) } else { Err(open) }
-    })
+    eventually(
+        &format!("{what}: every intent has an outcome"),
+        RECOVERY_TIMEOUT,
+        async || {
+            let open = open_intents(console).await;
+            if open.is_empty() { Ok(()) } else { Err(open) }
+        },
+    )
     .await;
 }
 
@@ -101,10 +156,15 @@ async fn open_intents(console: &Console) -> Vec<String> {
     let items = console.audit().await.items;
     let has_outcome = |id: &str| {
         let outcomes = items.iter().filter(|entry| entry.audit_id == id);
-        outcomes.filter_map(|entry| entry.outcome.as_deref()).any(|outcome| outcome != "unknown")
+        outcomes
+            .filter_map(|entry| entry.outcome.as_deref())
+            .any(|outcome| outcome != "unknown")
     };
     let ids: BTreeSet<&String> = items.iter().map(|entry| &entry.audit_id).collect();
-    ids.into_iter().filter(|id| !has_outcome(id)).cloned().collect()
+    ids.into_iter()
+        .filter(|id| !has_outcome(id))
+        .cloned()
+        .collect()
 }
 
 async fn crash(fixture: &mut Fixture, round: u32) {
@@ -117,13 +177,27 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     create_items(&fixture.client().await, &queue, &queue, depth).await;
     fixture.console.wait_for_items(&queue, depth).await;
     // Bulk actions have two batches.
-    arm(&fixture.console, point, if operation == Operation::Bulk { 1 + round % 2 } else { 1 });
+    arm(
+        &fixture.console,
+        point,
+        if operation == Operation::Bulk {
+            1 + round % 2
+        } else {
+            1
+        },
+    );
     let bulk = start_operation(&fixture.console, operation, &queue, &key).await;
     wait_for_failpoint(&fixture.console, point, round).await;
-    let mut expected: Vec<String> = (0..depth).map(|number| format!("{queue} {number}")).collect();
+    let mut expected: Vec<String> = (0..depth)
+        .map(|number| format!("{queue} {number}"))
+        .collect();
     if operation == Operation::DeleteTree {
         let (path, data) = (format!("{queue}/late"), format!("{queue} late"));
-        let created = fixture.client().await.create(&path, data.as_bytes(), &PERSISTENT).await;
+        let created = fixture
+            .client()
+            .await
+            .create(&path, data.as_bytes(), &PERSISTENT)
+            .await;
         expected.extend(created.is_ok().then_some(data));
     }
     match victim {
@@ -142,33 +216,54 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     }
     fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
     if let Some(digest) = bulk.filter(|_| victim == Victim::ZooKeeper) {
-        fixture.console.wait_for_bulk(&digest, RECOVERY_TIMEOUT).await;
+        fixture
+            .console
+            .wait_for_bulk(&digest, RECOVERY_TIMEOUT)
+            .await;
     }
     wait_for_outcomes(&fixture.console, &what).await;
     // The old session may have expired.
     let client = fixture.client().await;
     let entries = fixture.console.audit().await.items;
-    let is_deleted = operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
+    let is_deleted =
+        operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
     if is_deleted {
         let is_deletion = |entry: &&AuditEntry| {
             entry.path.as_deref() == Some(&queue) && entry.outcome.as_deref() == Some("done")
         };
-        let audit_id = entries.iter().find(is_deletion).expect("the deletion is in the log").audit_id.clone();
-        fixture.console.execute_action(&Action::Restore(Restore { audit_id })).await;
+        let audit_id = entries
+            .iter()
+            .find(is_deletion)
+            .expect("the deletion is in the log")
+            .audit_id
+            .clone();
+        fixture
+            .console
+            .execute_action(&Action::Restore(Restore { audit_id }))
+            .await;
     }
     let all = count_items(&client, &[&queue, &dead_letters]).await;
     let actual: BTreeSet<&String> = all.keys().collect();
-    assert_eq!(actual, expected.iter().collect(), "{what}: no item is lost or new");
-    assert!(all.values().all(|times| *times == 1), "{what}: no item exists twice: {all:?}");
+    assert_eq!(
+        actual,
+        expected.iter().collect(),
+        "{what}: no item is lost or new"
+    );
+    assert!(
+        all.values().all(|times| *times == 1),
+        "{what}: no item exists twice: {all:?}"
+    );
     // The audit log agrees with the tree.
     let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
     let done = entries.iter().filter(|entry| {
         entry.path.as_deref().is_some_and(in_queue) && entry.outcome.as_deref() == Some("done")
     });
     let moved = match operation {
-        Operation::Requeue => {
-            usize::from(!child_names(&client, &queue).await.contains(&"entry-100-0000000001".to_owned()))
-        }
+        Operation::Requeue => usize::from(
+            !child_names(&client, &queue)
+                .await
+                .contains(&"entry-100-0000000001".to_owned()),
+        ),
         Operation::DeleteTree => usize::from(is_deleted),
         _ => child_names(&client, &dead_letters).await.len(),
     };
@@ -188,11 +283,18 @@ async fn crash_never_loses_or_duplicates_items() {
 }
 
 /// Creates znodes and replaces data until the console is back. Returns the data that ZooKeeper has accepted.
-async fn write_until(client: &Client, root: &str, is_restarted: &Cell<bool>) -> BTreeMap<String, Vec<u8>> {
+async fn write_until(
+    client: &Client,
+    root: &str,
+    is_restarted: &Cell<bool>,
+) -> BTreeMap<String, Vec<u8>> {
     let mut written = BTreeMap::new();
     for number in (0..).take_while(|_| !is_restarted.get()) {
         // Leave two of the five directories alone, so that they can be deleted.
-        let (directory, data) = (format!("{root}/{}", number % 3), number.to_string().into_bytes());
+        let (directory, data) = (
+            format!("{root}/{}", number % 3),
+            number.to_string().into_bytes(),
+        );
         let (path, result) = if number % 2 == 0 {
             let path = format!("{directory}/new-{number}");
             let created = client.create(&path, &data, &PERSISTENT).await;
@@ -216,8 +318,11 @@ async fn write_until(client: &Client, root: &str, is_restarted: &Cell<bool>) -> 
 async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let what = format!("round {round}: the deletion of a subtree is interrupted at {point}");
     eprintln!("{what}");
-    let (root, client, console) =
-        (format!("/crash/tree{round}"), fixture.client().await, &mut fixture.console);
+    let (root, client, console) = (
+        format!("/crash/tree{round}"),
+        fixture.client().await,
+        &mut fixture.console,
+    );
     // 1.3 MB need three transactions.
     for number in 0..40 {
         let path = format!("{root}/{}/{}", number / 8, number % 8);
@@ -231,7 +336,10 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     arm(console, point, 2);
     let is_restarted = Cell::new(false);
     let crash = async {
-        console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "crash")).await.unwrap();
+        console
+            .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "crash"))
+            .await
+            .unwrap();
         wait_for_failpoint(console, point, round).await;
         console.crash().await;
         console.wait_until_live(RECOVERY_TIMEOUT).await;
@@ -244,7 +352,11 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     restore_job(console, &plan.digest).await;
     let found = read_tree(&client, &root).await;
     let differs = |path: &&String| expected.get(*path) != found.get(*path);
-    let differences: BTreeSet<_> = expected.keys().chain(found.keys()).filter(differs).collect();
+    let differences: BTreeSet<_> = expected
+        .keys()
+        .chain(found.keys())
+        .filter(differs)
+        .collect();
     assert!(differences.is_empty(), "{what}: {differences:?}");
 }
 

@@ -17,10 +17,19 @@ async fn demo_deadlock_recurs() {
     let workload = Workload::start(options).await;
     assert_eq!(workload.missing_kazoo(), None);
     for expected in [true, false, true] {
-        let what = if expected { "there is a deadlock" } else { "the deadlock is resolved" };
+        let what = if expected {
+            "there is a deadlock"
+        } else {
+            "the deadlock is resolved"
+        };
         eventually(what, Duration::from_secs(90), async || {
-            let deadlocks: Vec<Deadlock> = fixture.console.get_json("/clusters/test/deadlocks").await;
-            if deadlocks.is_empty() != expected { Ok(()) } else { Err(deadlocks) }
+            let deadlocks: Vec<Deadlock> =
+                fixture.console.get_json("/clusters/test/deadlocks").await;
+            if deadlocks.is_empty() != expected {
+                Ok(())
+            } else {
+                Err(deadlocks)
+            }
         })
         .await;
     }

@@ -21,7 +21,9 @@ use zooscope_protocol::{Lock, Member, Timestamp};
 
 fn random_moments(from: Timestamp, to: Timestamp) -> impl Iterator<Item = Timestamp> {
     let random = RandomState::new();
-    (0_u32..).map(move |number| Timestamp(from.0 + (random.hash_one(number) % from.millis_until(to)) as i64))
+    (0_u32..).map(move |number| {
+        Timestamp(from.0 + (random.hash_one(number) % from.millis_until(to)) as i64)
+    })
 }
 
 /// Compares a lock with the events of its clients until a time. Clients that queued within `margin_ms` may have any order.
@@ -42,10 +44,19 @@ fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margi
             lock.path
         );
     }
-    let queued =
-        |member: &Member| last_events.iter().find(|event| event.session == session(member)).unwrap().at_ms;
+    let queued = |member: &Member| {
+        last_events
+            .iter()
+            .find(|event| event.session == session(member))
+            .unwrap()
+            .at_ms
+    };
     for pair in lock.waiters.windows(2) {
-        assert!(queued(&pair[0]) < queued(&pair[1]) + margin_ms, "the order of {} at {at}", lock.path);
+        assert!(
+            queued(&pair[0]) < queued(&pair[1]) + margin_ms,
+            "the order of {} at {at}",
+            lock.path
+        );
     }
 }
 
@@ -57,7 +68,10 @@ async fn past_matches_demo_log_at_random_moments() {
     let mut fixture = require(seeded_zookeeper::start_empty().await);
     let console = &mut fixture.console;
     let log = console.data_dir().join("clients.jsonl");
-    let options = workload_options(&fixture.zookeeper.connect(), ClientLog::to_file(&log).unwrap());
+    let options = workload_options(
+        &fixture.zookeeper.connect(),
+        ClientLog::to_file(&log).unwrap(),
+    );
     let workload = Workload::start(options).await;
     wait_for_recording(console).await;
     let from = clock::now();
@@ -70,24 +84,55 @@ async fn past_matches_demo_log_at_random_moments() {
     let to = Timestamp(clock::now().0 - margin_ms);
     workload.stop().await;
 
-    let is_in_gap = |at: &Timestamp| gaps.iter().any(|gap| gap.since <= *at && Some(*at) < gap.until);
+    let is_in_gap = |at: &Timestamp| {
+        gaps.iter()
+            .any(|gap| gap.since <= *at && Some(*at) < gap.until)
+    };
     assert!(is_in_gap(&killed), "{gaps:?}");
     let log = std::fs::read_to_string(log).unwrap();
-    let events: Vec<ClientEvent> = log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-    let paths: BTreeSet<&str> = events.iter().filter_map(|event| event.lock.as_deref()).collect();
+    let events: Vec<ClientEvent> = log
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    let paths: BTreeSet<&str> = events
+        .iter()
+        .filter_map(|event| event.lock.as_deref())
+        .collect();
     let mut compared = 0;
-    for at in random_moments(from, to).filter(|at| !is_in_gap(at)).take(100) {
-        let page: Page<LockBody> = console.get_json(&format!("/clusters/test/locks?at={at}")).await;
+    for at in random_moments(from, to)
+        .filter(|at| !is_in_gap(at))
+        .take(100)
+    {
+        let page: Page<LockBody> = console
+            .get_json(&format!("/clusters/test/locks?at={at}"))
+            .await;
         for path in &paths {
-            let events: Vec<_> = events.iter().filter(|event| event.lock.as_deref() == Some(path)).collect();
-            if events.iter().all(|event| (event.at_ms - at.0).abs() > margin_ms) {
-                let shown = page.items.iter().find(|body| body.lock.path.as_str() == *path);
-                assert_matches_log(shown.map_or(&Lock::default(), |body| &body.lock), &events, at, margin_ms);
+            let events: Vec<_> = events
+                .iter()
+                .filter(|event| event.lock.as_deref() == Some(path))
+                .collect();
+            if events
+                .iter()
+                .all(|event| (event.at_ms - at.0).abs() > margin_ms)
+            {
+                let shown = page
+                    .items
+                    .iter()
+                    .find(|body| body.lock.path.as_str() == *path);
+                assert_matches_log(
+                    shown.map_or(&Lock::default(), |body| &body.lock),
+                    &events,
+                    at,
+                    margin_ms,
+                );
                 compared += 1;
             }
         }
     }
-    print_line(&format!("100 moments in {:?}: {compared} states of locks match the client log", half * 2));
+    print_line(&format!(
+        "100 moments in {:?}: {compared} states of locks match the client log",
+        half * 2
+    ));
     assert!(compared > 200, "{compared}");
 }
 
@@ -102,24 +147,31 @@ async fn every_contender_is_recorded_under_load() {
     let changes = locks.hand_over_locks(rate, span, &Arc::default()).await;
     let to = clock::now();
 
-    let recorded = harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
-        let (mut recorded, mut created) = (0, changes / 2);
-        for LockBody { lock, .. } in console.locks().await {
-            let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
-            let timeline: LockTimeline = console.get_json(&url).await;
-            recorded += timeline.contenders.len() + timeline.left_out as usize;
-            created += lock.holders.len() + lock.waiters.len();
-        }
-        if recorded == created { Ok(recorded) } else { Err((recorded, created)) }
-    })
-    .await;
+    let recorded =
+        harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
+            let (mut recorded, mut created) = (0, changes / 2);
+            for LockBody { lock, .. } in console.locks().await {
+                let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
+                let timeline: LockTimeline = console.get_json(&url).await;
+                recorded += timeline.contenders.len() + timeline.left_out as usize;
+                created += lock.holders.len() + lock.waiters.len();
+            }
+            if recorded == created {
+                Ok(recorded)
+            } else {
+                Err((recorded, created))
+            }
+        })
+        .await;
     let after = wait_for_recording(&console).await;
     assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
 
     let mut times = Vec::new();
     for at in random_moments(from, to).take(20) {
         let start = Instant::now();
-        console.get_json::<Page<LockBody>>(&format!("/clusters/test/locks?at={at}")).await;
+        console
+            .get_json::<Page<LockBody>>(&format!("/clusters/test/locks?at={at}"))
+            .await;
         times.push(start.elapsed());
     }
     let times = Quantiles::of(times);

@@ -11,13 +11,24 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
     let client = fixture.client().await;
     let all = fixture.console.cluster_info().await.info.znodes + 1 + 100 + 100_000;
     for directory in 0..100 {
-        zookeeper::create_children(&client, &format!("/many/d{directory:02}"), "n", 1_000, &[b'x'; 64]).await;
+        zookeeper::create_children(
+            &client,
+            &format!("/many/d{directory:02}"),
+            "n",
+            1_000,
+            &[b'x'; 64],
+        )
+        .await;
     }
     // This console was running while they were created.
-    eventually("the mirror is complete", Duration::from_secs(30), async || {
-        let znodes = fixture.console.cluster_info().await.info.znodes;
-        if znodes == all { Ok(()) } else { Err(znodes) }
-    })
+    eventually(
+        "the mirror is complete",
+        Duration::from_secs(30),
+        async || {
+            let znodes = fixture.console.cluster_info().await.info.znodes;
+            if znodes == all { Ok(()) } else { Err(znodes) }
+        },
+    )
     .await;
 
     // Other tests may slow down a single run.

@@ -46,11 +46,19 @@ async fn large_subtree_is_deleted_and_restored() {
     let start = Instant::now();
     let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
     let deleted = start.elapsed();
-    assert_eq!((ended.state, ended.done as usize), (BulkState::Done, znodes), "{:?}", ended.because);
+    assert_eq!(
+        (ended.state, ended.done as usize),
+        (BulkState::Done, znodes),
+        "{:?}",
+        ended.because
+    );
     assert_eq!(client.check_stat("/huge").await.unwrap(), None);
     restore_job(console, &plan.digest).await;
     let restored = start.elapsed() - deleted;
-    assert!(read_tree(&client, "/huge").await == before, "all data is restored");
+    assert!(
+        read_tree(&client, "/huge").await == before,
+        "all data is restored"
+    );
 
     let [median, longest] = [50.0, 100.0].map(|percent| latencies.percentile(percent));
     print_line(&format!(
@@ -59,5 +67,8 @@ async fn large_subtree_is_deleted_and_restored() {
     ));
     assert!(planned < MAX_PLANNING_TIME, "{planned:?}");
     // A blocked request would take as long as the plan.
-    assert!(longest < planned / 2 + Duration::from_millis(500), "{longest:?} of {planned:?}");
+    assert!(
+        longest < planned / 2 + Duration::from_millis(500),
+        "{longest:?} of {planned:?}"
+    );
 }

@@ -19,7 +19,8 @@ async fn restricted_user_costs_no_more_than_others() {
     zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let url = "/clusters/test/children?path=/many&limit=100";
-    bob.wait_for_json(url, |page: &Value| page["total"] == 21_000).await;
+    bob.wait_for_json(url, |page: &Value| page["total"] == 21_000)
+        .await;
     let page: Value = vic.get_json(url).await;
     assert_eq!(page["total"], 20_000);
 
@@ -42,7 +43,10 @@ async fn restricted_user_costs_no_more_than_others() {
         _ = futures::future::join_all((0..40).map(send_requests)) => panic!("the load ended early"),
         median = measure => median,
     };
-    assert!(median < Duration::from_millis(500), "others wait {median:?}");
+    assert!(
+        median < Duration::from_millis(500),
+        "others wait {median:?}"
+    );
 
     let before = console.resident_kib().unwrap();
     let path = ZnodePath::parse("/many").unwrap();
@@ -52,12 +56,16 @@ async fn restricted_user_costs_no_more_than_others() {
     for _ in 0..10 {
         let mut stream = vic.stream(Codec::Postcard).await;
         let id = stream.subscribe(view.clone()).await;
-        stream.wait_for(id, "the children arrive", has_total(20_000)).await;
+        stream
+            .wait_for(id, "the children arrive", has_total(20_000))
+            .await;
         streams.push((stream, id));
     }
     zookeeper::put(&client, "/many/later", b"").await;
     for (stream, id) in &mut streams {
-        stream.wait_for(*id, "the new child arrives", has_total(20_001)).await;
+        stream
+            .wait_for(*id, "the new child arrives", has_total(20_001))
+            .await;
     }
     let growth = console.resident_kib().unwrap().saturating_sub(before) / 1_024;
     assert!(growth < 200, "ten streams take {growth} MiB");

@@ -4,38 +4,73 @@ use std::time::Duration;
 
 use harness::requirements::require;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
-use harness::scale::{caches, latency, many_browsers, memory, rescan, scan, scan_impact, write_rate};
+use harness::scale::{
+    caches, latency, many_browsers, memory, rescan, scan, scan_impact, write_rate,
+};
 use harness::{Fixture, eventually};
 
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn start_seeded_zookeeper(directories: usize, znodes_per_directory: usize) -> SeededZooKeeper {
-    require(SeededZooKeeper::start(TreeSize { directories, znodes_per_directory, data_bytes: 64 }, 512).await)
+async fn start_seeded_zookeeper(
+    directories: usize,
+    znodes_per_directory: usize,
+) -> SeededZooKeeper {
+    require(
+        SeededZooKeeper::start(
+            TreeSize {
+                directories,
+                znodes_per_directory,
+                data_bytes: 64,
+            },
+            512,
+        )
+        .await,
+    )
 }
 
 #[tokio::test]
 async fn rescan_streams_only_differences() {
     let seeded = start_seeded_zookeeper(20, 300).await;
     let rescanned = rescan::measure(&seeded, SCAN_TIMEOUT).await;
-    assert_eq!(rescanned.reported_differences, Some(rescan::EXPECTED_DIFFERENCES), "{rescanned:?}");
-    let frames = |frames: &[usize], expected: usize| frames.iter().all(|frames| *frames == expected);
-    assert!(frames(&rescanned.changed_frames, 1), "one frame for each changed view: {rescanned:?}");
-    assert!(frames(&rescanned.unchanged_frames, 0), "no frame for other views: {rescanned:?}");
+    assert_eq!(
+        rescanned.reported_differences,
+        Some(rescan::EXPECTED_DIFFERENCES),
+        "{rescanned:?}"
+    );
+    let frames =
+        |frames: &[usize], expected: usize| frames.iter().all(|frames| *frames == expected);
+    assert!(
+        frames(&rescanned.changed_frames, 1),
+        "one frame for each changed view: {rescanned:?}"
+    );
+    assert!(
+        frames(&rescanned.unchanged_frames, 0),
+        "no frame for other views: {rescanned:?}"
+    );
 }
 
 #[tokio::test]
 async fn memory_is_freed_when_tree_shrinks() {
     let seeded = start_seeded_zookeeper(60, 2_500).await;
     let console = seeded.console(Budget::Default).await;
-    let empty = console.resident_kib().expect("the system reports the memory of a process");
+    let empty = console
+        .resident_kib()
+        .expect("the system reports the memory of a process");
     console.wait_until_live(SCAN_TIMEOUT).await;
-    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT).await.unwrap_or_default() / 1_024;
+    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT)
+        .await
+        .unwrap_or_default()
+        / 1_024;
     seeded.delete_all_but(10).await;
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
     memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, SCAN_TIMEOUT).await;
     eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
         let now = console.resident_kib().unwrap_or_default();
-        if now <= full - full.saturating_sub(empty) / 2 { Ok(()) } else { Err((empty, full, now)) }
+        if now <= full - full.saturating_sub(empty) / 2 {
+            Ok(())
+        } else {
+            Err((empty, full, now))
+        }
     })
     .await;
 }
@@ -44,7 +79,8 @@ async fn memory_is_freed_when_tree_shrinks() {
 async fn change_reaches_stream_soon_after_watch() {
     let fixture = Fixture::start().await;
     let period = Duration::from_millis(10);
-    let result = latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
+    let result =
+        latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
     assert_eq!((result.frame.count(), result.watch.count()), (200, 200));
     // Waiting for the next heartbeat would take 500 ms.
     assert!(
@@ -57,20 +93,43 @@ async fn change_reaches_stream_soon_after_watch() {
 #[tokio::test]
 async fn mirror_follows_maximum_write_rate() {
     let fixture = Fixture::start().await;
-    let result =
-        write_rate::measure(&fixture.zookeeper.connect(), &fixture.console, Duration::from_secs(6)).await;
+    let result = write_rate::measure(
+        &fixture.zookeeper.connect(),
+        &fixture.console,
+        Duration::from_secs(6),
+    )
+    .await;
     assert!(result.per_second > 100.0, "{result:?}");
-    assert!(result.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", result.lag.percentile(50.0));
+    assert!(
+        result.lag.percentile(50.0) < Duration::from_secs(2),
+        "{:?}",
+        result.lag.percentile(50.0)
+    );
 }
 
 #[tokio::test]
 async fn stalled_browser_does_not_slow_others() {
     let fixture = Fixture::start().await;
     let span = Duration::from_secs(6);
-    let result = many_browsers::measure(&fixture.zookeeper.connect(), &fixture.console, 60, 300, span).await;
-    assert!(result.converged_after.is_some(), "{} of 60 are correct: {result:?}", result.correct_browsers);
+    let result = many_browsers::measure(
+        &fixture.zookeeper.connect(),
+        &fixture.console,
+        60,
+        300,
+        span,
+    )
+    .await;
+    assert!(
+        result.converged_after.is_some(),
+        "{} of 60 are correct: {result:?}",
+        result.correct_browsers
+    );
     assert!(result.lag.count() > 0);
-    assert!(result.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", result.lag.percentile(50.0));
+    assert!(
+        result.lag.percentile(50.0) < Duration::from_secs(2),
+        "{:?}",
+        result.lag.percentile(50.0)
+    );
 }
 
 #[tokio::test]
@@ -78,7 +137,11 @@ async fn idle_server_is_read_faster_than_configured() {
     let seeded = start_seeded_zookeeper(20, 1_000).await;
     // At the configured rate this takes 30 s.
     let scanned = scan::measure(&seeded, Budget::Low, SCAN_TIMEOUT).await;
-    assert!(scanned.scan_duration < Duration::from_secs(15), "{:?}", scanned.scan_duration);
+    assert!(
+        scanned.scan_duration < Duration::from_secs(15),
+        "{:?}",
+        scanned.scan_duration
+    );
 }
 
 #[tokio::test]

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use harness::history::{LOCK, block_lock, hold_lock, sessions_at, wait_for_gap, wait_for_recording};
+use harness::history::{
+    LOCK, block_lock, hold_lock, sessions_at, wait_for_gap, wait_for_recording,
+};
 use harness::requirements::require_file;
 use harness::zookeeper;
 use harness::{Console, Fixture, TIMEOUT};
@@ -23,14 +25,22 @@ struct FakeClock {
 impl FakeClock {
     /// Restarts a console with an offset such as `+30d`. Its monotonic clock is not affected.
     async fn restart(console: &mut Console, offset: &str) -> Self {
-        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        let library = format!(
+            "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
+            std::env::consts::ARCH
+        );
         require_file(library.as_ref());
-        let clock = Self { file: console.data_dir().join("offset") };
+        let clock = Self {
+            file: console.data_dir().join("offset"),
+        };
         clock.set(offset);
 
         let variables = [
             ("LD_PRELOAD", library.as_str()),
-            ("FAKETIME_TIMESTAMP_FILE", clock.file.to_str().expect("a path in UTF-8")),
+            (
+                "FAKETIME_TIMESTAMP_FILE",
+                clock.file.to_str().expect("a path in UTF-8"),
+            ),
             ("FAKETIME_NO_CACHE", "1"),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
         ];
@@ -47,13 +57,19 @@ impl FakeClock {
 
 async fn wait_for_contention(console: &Console, lock: &str) {
     console
-        .wait_for_json(CONTENTION, |map: &ContentionMap| map.rows.iter().any(|row| row.name == lock))
+        .wait_for_json(CONTENTION, |map: &ContentionMap| {
+            map.rows.iter().any(|row| row.name == lock)
+        })
         .await;
 }
 
 async fn holders_at(console: &Console, lock: &str, at: Timestamp) -> u32 {
     let url = format!("/clusters/test/locks/at?path={lock}&at={at}");
-    console.wait_for_json(&url, |_: &LockBody| true).await.lock.held_by
+    console
+        .wait_for_json(&url, |_: &LockBody| true)
+        .await
+        .lock
+        .held_by
 }
 
 #[tokio::test]
@@ -71,7 +87,10 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
     wait_for_gap(console, "set forward").await;
     client.delete(&holder, None).await.unwrap();
     wait_for_recording(console).await;
-    assert_eq!(sessions_at(console, moment).await, [zookeeper::session_id(&client)]);
+    assert_eq!(
+        sessions_at(console, moment).await,
+        [zookeeper::session_id(&client)]
+    );
     fake_clock.set("+29d");
     wait_for_gap(console, "set back").await;
     hold_lock(&client).await;
@@ -82,7 +101,9 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
 async fn delete_new_znode(console: &Console, client: &Client, path: &str) {
     zookeeper::put(client, path, b"").await;
     console.wait_until_live(TIMEOUT).await;
-    console.execute_action(&Action::Delete(console.wait_for_target(path).await)).await;
+    console
+        .execute_action(&Action::Delete(console.wait_for_target(path).await))
+        .await;
 }
 
 #[tokio::test]
@@ -92,7 +113,13 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     let console = &mut fixture.console;
     block_lock(&clients, "/before").await;
     console.wait_for_holder("/before").await;
-    assert_eq!(console.get("/clusters/test/export?path=/before").await.status, 200);
+    assert_eq!(
+        console
+            .get("/clusters/test/export?path=/before")
+            .await
+            .status,
+        200
+    );
     wait_for_contention(console, "/before").await;
     let moment = clock::now();
     assert_eq!(holders_at(console, "/before", moment).await, 1);
@@ -104,7 +131,10 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     delete_new_znode(console, &clients[0], "/second").await;
     fake_clock.set("+0");
     let is_back = |period: &RecordedPeriod| {
-        period.gaps.iter().any(|gap| gap.cause.contains("set back") && gap.until.is_some())
+        period
+            .gaps
+            .iter()
+            .any(|gap| gap.cause.contains("set back") && gap.until.is_some())
     };
     console.wait_for_json(PERIOD, is_back).await;
 
@@ -112,15 +142,32 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     let earlier: ContentionMap = console.get_json(&format!("{CONTENTION}?to={moment}")).await;
     assert_eq!(earlier.rows.len(), 1, "{earlier:?}");
     let audit: Value = console.get_json("/audit?kind=export").await;
-    assert_eq!(audit["items"].as_array().unwrap().len(), 1, "the entry is not archived");
+    assert_eq!(
+        audit["items"].as_array().unwrap().len(),
+        1,
+        "the entry is not archived"
+    );
 
     block_lock(&clients, "/after").await;
     console.wait_for_holder("/after").await;
     let moment = clock::now();
     assert_eq!(holders_at(console, "/after", moment).await, 1);
     let period: RecordedPeriod = console.get_json(PERIOD).await;
-    assert!(!period.gaps.iter().any(|gap| gap.contains(moment)), "{period:?}");
-    let timeline: LockTimeline = console.get_json("/clusters/test/history/lock?path=/after").await;
+    assert!(
+        !period.gaps.iter().any(|gap| gap.contains(moment)),
+        "{period:?}"
+    );
+    let timeline: LockTimeline = console
+        .get_json("/clusters/test/history/lock?path=/after")
+        .await;
     assert_eq!(timeline.contenders.len(), 2);
-    assert_eq!(clients[0].list_children("/zooscope/ops").await.unwrap().len(), 2, "both markers are kept");
+    assert_eq!(
+        clients[0]
+            .list_children("/zooscope/ops")
+            .await
+            .unwrap()
+            .len(),
+        2,
+        "both markers are kept"
+    );
 }

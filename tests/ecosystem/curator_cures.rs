@@ -22,7 +22,9 @@ async fn start_with_short_threshold() -> LockFixture {
 async fn cure_frees_wedged_semaphore() {
     let fixture = &start_with_short_threshold().await;
     let (path, peer) = ("/cured/semaphore", &fixture.peer);
-    let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1})).await;
+    let names = fixture
+        .create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1}))
+        .await;
     curator_recipes::queue_for_leases(fixture, path, &names, 1).await;
     let lock = curator_recipes::wait_for_pending_lease(fixture, path).await;
     // Deleting the first znode of the inner lock is what wedges the semaphore.
@@ -31,7 +33,11 @@ async fn cure_frees_wedged_semaphore() {
     let contenders = zookeeper::wait_for_children(&observer, &format!("{path}/locks"), 2).await;
     for contender in contenders {
         let contender = format!("{path}/locks/{contender}");
-        let owner = observer.check_stat(&contender).await.unwrap().map(|stat| stat.ephemeral_owner);
+        let owner = observer
+            .check_stat(&contender)
+            .await
+            .unwrap()
+            .map(|stat| stat.ephemeral_owner);
         if owner == session.map(|session| session.0) {
             observer.delete(&contender, None).await.unwrap();
         }
@@ -44,8 +50,14 @@ async fn cure_frees_wedged_semaphore() {
         let state = peer.report().await.get(name).unwrap().state;
         assert_eq!(state, ObjectState::Waiting, "the semaphore is wedged");
     }
-    let (plan, _) = fixture.console().execute_action(&Action::Cure(cure.target.unwrap())).await;
-    assert_eq!(clause_codes(&plan), ["cure", "no_undo", "counts_again", "queues_again"]);
+    let (plan, _) = fixture
+        .console()
+        .execute_action(&Action::Cure(cure.target.unwrap()))
+        .await;
+    assert_eq!(
+        clause_codes(&plan),
+        ["cure", "no_undo", "counts_again", "queues_again"]
+    );
     let first = eventually("one client acquires a lease", TIMEOUT, async || {
         let report = peer.report().await;
         let holds = |name: &&String| report.get(name).unwrap().state == ObjectState::Holding;

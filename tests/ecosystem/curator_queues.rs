@@ -16,7 +16,10 @@ async fn put_items(
     items: &[(&str, Value)],
 ) {
     let name = format!("{path} producer");
-    fixture.peer.create_client(&name, kind, path, queue_options).await;
+    fixture
+        .peer
+        .create_client(&name, kind, path, queue_options)
+        .await;
     for (number, (data, options)) in items.iter().enumerate() {
         fixture.peer.put_with(&name, data, options.clone()).await;
         // Items are added in the background, so wait for each.
@@ -24,11 +27,23 @@ async fn put_items(
     }
 }
 
-async fn assert_consumed_in_order(fixture: &LockFixture, path: &str, kind: &str, expected: &[&str]) {
+async fn assert_consumed_in_order(
+    fixture: &LockFixture,
+    path: &str,
+    kind: &str,
+    expected: &[&str],
+) {
     let shown = fixture.item_texts(path).await;
-    assert_eq!(shown[..expected.len()], *expected, "without Curator's framing, in the order of the recipe");
+    assert_eq!(
+        shown[..expected.len()],
+        *expected,
+        "without Curator's framing, in the order of the recipe"
+    );
     let name = format!("{path} consumer");
-    fixture.peer.create_client(&name, kind, path, json!({"consumes": true})).await;
+    fixture
+        .peer
+        .create_client(&name, kind, path, json!({"consumes": true}))
+        .await;
     assert_eq!(fixture.take_items(&name, expected.len()).await, expected);
 }
 
@@ -40,8 +55,21 @@ async fn queue_is_first_in_first_out() {
     put_items(fixture, path, "DistributedQueue", json!({}), &items).await;
     let queue = fixture.wait_for_depth(path, 3, None).await.queue;
     assert_eq!(queue.kind, QueueKind::Fifo);
-    assert!(queue.recipe.0.contains(&"curator.DistributedQueue".to_owned()), "{}", queue.recipe);
-    assert_consumed_in_order(fixture, path, "DistributedQueue", &["first", "second", "third"]).await;
+    assert!(
+        queue
+            .recipe
+            .0
+            .contains(&"curator.DistributedQueue".to_owned()),
+        "{}",
+        queue.recipe
+    );
+    assert_consumed_in_order(
+        fixture,
+        path,
+        "DistributedQueue",
+        &["first", "second", "third"],
+    )
+    .await;
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -52,8 +80,17 @@ async fn id_queue_keeps_order() {
     let items = [("first", "zebra"), ("second", "ant"), ("third", "ant")];
     let items = items.map(|(data, id)| (data, json!({"item": id})));
     put_items(fixture, path, "DistributedIdQueue", json!({}), &items).await;
-    assert_eq!(fixture.wait_for_depth(path, 3, None).await.queue.kind, QueueKind::Id);
-    assert_consumed_in_order(fixture, path, "DistributedIdQueue", &["first", "second", "third"]).await;
+    assert_eq!(
+        fixture.wait_for_depth(path, 3, None).await.queue.kind,
+        QueueKind::Id
+    );
+    assert_consumed_in_order(
+        fixture,
+        path,
+        "DistributedIdQueue",
+        &["first", "second", "third"],
+    )
+    .await;
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -61,13 +98,27 @@ async fn id_queue_keeps_order() {
 async fn priority_queue_is_shown_in_consumption_order() {
     let fixture = fixture().await;
     let path = "/curator/queues/priority";
-    let items =
-        [("normal", 5), ("urgent", -3), ("low", 1000), ("zero", 0), ("normal too", 5), ("lowest", i32::MAX)];
+    let items = [
+        ("normal", 5),
+        ("urgent", -3),
+        ("low", 1000),
+        ("zero", 0),
+        ("normal too", 5),
+        ("lowest", i32::MAX),
+    ];
     let items = items.map(|(data, priority)| (data, json!({"priority": priority})));
     put_items(fixture, path, "DistributedPriorityQueue", json!({}), &items).await;
-    assert_eq!(fixture.wait_for_depth(path, 6, None).await.queue.kind, QueueKind::Priority);
-    let priorities: Vec<_> =
-        fixture.console().items(path).await.iter().map(|item| item.priority.unwrap()).collect();
+    assert_eq!(
+        fixture.wait_for_depth(path, 6, None).await.queue.kind,
+        QueueKind::Priority
+    );
+    let priorities: Vec<_> = fixture
+        .console()
+        .items(path)
+        .await
+        .iter()
+        .map(|item| item.priority.unwrap())
+        .collect();
     assert_eq!(priorities, [-3, 0, 5, 5, 1000, i64::from(i32::MAX)]);
     let order = ["urgent", "zero", "normal", "normal too", "low", "lowest"];
     assert_consumed_in_order(fixture, path, "DistributedPriorityQueue", &order).await;
@@ -79,14 +130,31 @@ async fn delay_queue_keeps_items_until_due() {
     let fixture = fixture().await;
     let path = "/curator/queues/delay";
     let now = zooscope::clock::now().0;
-    let times = [("later", 3_600_000), ("second", -1_000), ("first", -60_000), ("third", -500)];
+    let times = [
+        ("later", 3_600_000),
+        ("second", -1_000),
+        ("first", -60_000),
+        ("third", -500),
+    ];
     let items = times.map(|(data, delay)| (data, json!({"at_ms": now + delay})));
     put_items(fixture, path, "DistributedDelayQueue", json!({}), &items).await;
-    assert_eq!(fixture.wait_for_depth(path, 4, None).await.queue.kind, QueueKind::Delay);
+    assert_eq!(
+        fixture.wait_for_depth(path, 4, None).await.queue.kind,
+        QueueKind::Delay
+    );
     let items = fixture.console().items(path).await;
-    let due: Vec<_> = items.iter().map(|item| item.not_before.unwrap().0 - now).collect();
+    let due: Vec<_> = items
+        .iter()
+        .map(|item| item.not_before.unwrap().0 - now)
+        .collect();
     assert_eq!(due, [-60_000, -1_000, -500, 3_600_000]);
-    assert_consumed_in_order(fixture, path, "DistributedDelayQueue", &["first", "second", "third"]).await;
+    assert_consumed_in_order(
+        fixture,
+        path,
+        "DistributedDelayQueue",
+        &["first", "second", "third"],
+    )
+    .await;
     fixture.wait_for_depth(path, 1, None).await;
     assert_eq!(fixture.item_texts(path).await, ["later"]);
 }
@@ -98,8 +166,21 @@ async fn simple_queue_shows_raw_data() {
     let items = ["first", "second"].map(|data| (data, json!({})));
     put_items(fixture, path, "SimpleDistributedQueue", json!({}), &items).await;
     let queue = fixture.wait_for_depth(path, 2, None).await.queue;
-    assert!(queue.recipe.0.contains(&"curator.SimpleDistributedQueue".to_owned()), "{}", queue.recipe);
-    assert_consumed_in_order(fixture, path, "SimpleDistributedQueue", &["first", "second"]).await;
+    assert!(
+        queue
+            .recipe
+            .0
+            .contains(&"curator.SimpleDistributedQueue".to_owned()),
+        "{}",
+        queue.recipe
+    );
+    assert_consumed_in_order(
+        fixture,
+        path,
+        "SimpleDistributedQueue",
+        &["first", "second"],
+    )
+    .await;
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -109,30 +190,62 @@ async fn item_with_lock_is_in_flight() {
     let (path, peer) = ("/curator/queues/locked", &fixture.peer);
     let lock_path = format!("{path}-locks");
     let items = ["first", "second", "poison"].map(|data| (data, json!({})));
-    put_items(fixture, path, "DistributedQueue", json!({"lock_path": lock_path}), &items).await;
+    put_items(
+        fixture,
+        path,
+        "DistributedQueue",
+        json!({"lock_path": lock_path}),
+        &items,
+    )
+    .await;
     // An empty directory is not recognised as the lock path of the queue.
     fixture.wait_for_depth(path, 3, None).await;
     let session = peer.connect_client("locked consumer").await;
     let consumes = json!({"lock_path": lock_path, "consumes": true, "waits": true});
-    peer.create("locked consumer", "locked consumer", "DistributedQueue", path, consumes).await;
+    peer.create(
+        "locked consumer",
+        "locked consumer",
+        "DistributedQueue",
+        path,
+        consumes,
+    )
+    .await;
     for (done, data) in ["first", "second"].into_iter().enumerate() {
         assert_eq!(fixture.take_items("locked consumer", 1).await, [data]);
-        let queue = fixture.wait_for_depth(path, 3 - done as u32, Some(1)).await.queue;
+        let queue = fixture
+            .wait_for_depth(path, 3 - done as u32, Some(1))
+            .await
+            .queue;
         assert_eq!(queue.consumers, Some(1));
         let items = fixture.console().items(path).await;
-        assert_eq!(items[0].taken_by.map(|session| session.to_string()), Some(session.clone()));
-        assert!(items[1..].iter().all(|item| item.taken_by.is_none()), "{items:?}");
+        assert_eq!(
+            items[0].taken_by.map(|session| session.to_string()),
+            Some(session.clone())
+        );
+        assert!(
+            items[1..].iter().all(|item| item.taken_by.is_none()),
+            "{items:?}"
+        );
         peer.finish("locked consumer").await;
     }
     fixture.assert_not_recognised(&lock_path).await;
     // A failed item is added again as a new one.
     assert_eq!(fixture.take_items("locked consumer", 1).await, ["poison"]);
     let before = fixture.console().items(path).await[0].sequence;
-    peer.command(json!({"do": "give_back", "object": "locked consumer"})).await;
-    assert_eq!(fixture.take_items("locked consumer", 1).await, ["poison"], "it is taken again immediately");
+    peer.command(json!({"do": "give_back", "object": "locked consumer"}))
+        .await;
+    assert_eq!(
+        fixture.take_items("locked consumer", 1).await,
+        ["poison"],
+        "it is taken again immediately"
+    );
     eventually("it is a new item", TIMEOUT, async || {
         let items = fixture.console().items(path).await;
-        if items.len() == 1 && items[0].sequence > before { Ok(()) } else { Err(items) }
+        if items.len() == 1 && items[0].sequence > before {
+            Ok(())
+        } else {
+            Err(items)
+        }
     })
     .await;
     peer.finish("locked consumer").await;
@@ -142,16 +255,34 @@ async fn item_with_lock_is_in_flight() {
 #[tokio::test]
 async fn sharded_queue_is_shown_as_separate_queues() {
     let fixture = fixture().await;
-    let (path, leader, peer) = ("/curator/queues/sharded", "/curator/queues/sharder", &fixture.peer);
-    let session = peer.create_client("sharder", "QueueSharder", path, json!({"leader_path": leader})).await;
+    let (path, leader, peer) = (
+        "/curator/queues/sharded",
+        "/curator/queues/sharder",
+        &fixture.peer,
+    );
+    let session = peer
+        .create_client(
+            "sharder",
+            "QueueSharder",
+            path,
+            json!({"leader_path": leader}),
+        )
+        .await;
     for data in ["first", "second"] {
         peer.put("sharder", data).await;
     }
-    let reply = peer.command(json!({"do": "shards", "object": "sharder"})).await;
-    let [shard] = strings(&reply["shards"])[..] else { panic!("one shard: {reply}") };
+    let reply = peer
+        .command(json!({"do": "shards", "object": "sharder"}))
+        .await;
+    let [shard] = strings(&reply["shards"])[..] else {
+        panic!("one shard: {reply}")
+    };
     fixture.wait_for_depth(shard, 2, None).await;
     assert_eq!(fixture.item_texts(shard).await, ["first", "second"]);
     fixture.assert_not_recognised(path).await;
-    let lock = fixture.console().wait_for_lock(leader, |lock| lock.held_by == 1).await;
+    let lock = fixture
+        .console()
+        .wait_for_lock(leader, |lock| lock.held_by == 1)
+        .await;
     assert_eq!(lock.holders[0].session.unwrap().to_string(), session);
 }

@@ -41,7 +41,11 @@ async fn busy_metrics() -> String {
     let console = &fixture.console;
     eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
-        if text.contains("code=\"waiting_long\"") { Ok(text) } else { Err(text) }
+        if text.contains("code=\"waiting_long\"") {
+            Ok(text)
+        } else {
+            Err(text)
+        }
     })
     .await
 }
@@ -60,9 +64,16 @@ async fn rules_and_dashboard_use_existing_metrics() {
         assert!(text.contains(sample), "{sample} is missing in {text}");
     }
     let known = metric_names(&text);
-    for (name, used) in [("rules", metric_names(RULES)), ("dashboard", metric_names(DASHBOARD))] {
+    for (name, used) in [
+        ("rules", metric_names(RULES)),
+        ("dashboard", metric_names(DASHBOARD)),
+    ] {
         assert!(used.len() > 5, "{name}: {used:?}");
-        assert_eq!(used.difference(&known).collect::<Vec<_>>(), [&""; 0], "{name}");
+        assert_eq!(
+            used.difference(&known).collect::<Vec<_>>(),
+            [&""; 0],
+            "{name}"
+        );
     }
 }
 
@@ -70,14 +81,27 @@ async fn rules_and_dashboard_use_existing_metrics() {
 async fn promtool_accepts_metrics_and_rules() {
     let promtool = require_program("promtool");
     let rules = package_file("../server/packaging/prometheus/zooscope.rules.test.yml");
-    let output = Command::new(&promtool).args(["test", "rules"]).arg(rules).output().unwrap();
+    let output = Command::new(&promtool)
+        .args(["test", "rules"])
+        .arg(rules)
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{output:?}");
 
     let text = busy_metrics().await;
     let mut check = Command::new(&promtool);
-    check.args(["check", "metrics"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    check
+        .args(["check", "metrics"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let mut check = check.spawn().unwrap();
-    check.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
+    check
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(text.as_bytes())
+        .unwrap();
     let output = check.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
@@ -110,7 +134,10 @@ async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> [Servic
     let command = format!(
         "prometheus --config.file=config --storage.tsdb.path=data --web.listen-address=127.0.0.1:{port}"
     );
-    let prometheus = Service::start(&command, &[("config", &config.to_string()), ("rules", RULES)]);
+    let prometheus = Service::start(
+        &command,
+        &[("config", &config.to_string()), ("rules", RULES)],
+    );
     prometheus.wait_for_port(port).await;
     [manager, prometheus]
 }
@@ -131,29 +158,48 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
     let workload = Workload::start(workload_options(&zookeeper.connect(), log)).await;
     eventually("the clients deadlock", ALERT_TIMEOUT, async || {
-        console.get_json::<Vec<Deadlock>>("/clusters/test/deadlocks").await.pop().ok_or(())
+        console
+            .get_json::<Vec<Deadlock>>("/clusters/test/deadlocks")
+            .await
+            .pop()
+            .ok_or(())
     })
     .await;
     let start = Instant::now();
     direct.wait_for_messages(1, ALERT_TIMEOUT / 3).await;
     let by_webhook = start.elapsed();
-    managed.wait_for_messages(1, ALERT_TIMEOUT - by_webhook).await;
+    managed
+        .wait_for_messages(1, ALERT_TIMEOUT - by_webhook)
+        .await;
     harness::print_line(&format!(
         "deadlock alert: webhook {by_webhook:?}, Alertmanager {:?}",
         start.elapsed()
     ));
 
     let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
-    let targets =
-        dashboard["panels"].as_array().unwrap().iter().filter_map(|panel| panel["targets"].as_array());
-    let queries: Vec<&str> = targets.flatten().map(|target| target["expr"].as_str().unwrap()).collect();
+    let targets = dashboard["panels"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(|panel| panel["targets"].as_array());
+    let queries: Vec<&str> = targets
+        .flatten()
+        .map(|target| target["expr"].as_str().unwrap())
+        .collect();
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
-    for query in queries.into_iter().chain(["zooscope_alerts_delivered_total == 1"]) {
+    for query in queries
+        .into_iter()
+        .chain(["zooscope_alerts_delivered_total == 1"])
+    {
         let encoded = encode_query(&query.replace("$cluster", "test"));
         let url = format!("http://127.0.0.1:{port}/api/v1/query?query={encoded}");
         eventually(query, TIMEOUT, async || {
             let response: Value = HTTP.get(&url).send().await.unwrap().json().await.unwrap();
-            if response["data"]["result"][0].is_object() { Ok(()) } else { Err(response) }
+            if response["data"]["result"][0].is_object() {
+                Ok(())
+            } else {
+                Err(response)
+            }
         })
         .await;
     }
@@ -162,7 +208,13 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     console.execute_action(&release_action(&holder)).await;
     for (receiver, key, first) in [(direct, "event", "opened"), (managed, "status", "firing")] {
         let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
-        assert_eq!(messages.iter().map(|message| &message[key]).collect::<Vec<_>>(), [first, "resolved"]);
+        assert_eq!(
+            messages
+                .iter()
+                .map(|message| &message[key])
+                .collect::<Vec<_>>(),
+            [first, "resolved"]
+        );
     }
     workload.stop().await;
 }

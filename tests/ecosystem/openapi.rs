@@ -13,8 +13,12 @@ use serde_json::json;
 async fn responses_match_openapi_document() {
     let library = installed("schemathesis");
     require_file(&library);
-    let fixture =
-        Fixture::start_with_users("", &token_config("token").replace("'viewer'", "'admin'"), "").await;
+    let fixture = Fixture::start_with_users(
+        "",
+        &token_config("token").replace("'viewer'", "'admin'"),
+        "",
+    )
+    .await;
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let session = kazoo.create_client("a", "Lock", "/lock", json!({})).await;
@@ -23,21 +27,33 @@ async fn responses_match_openapi_document() {
     create_items(&client, "/queue", "item", 3).await;
     let bob = fixture.console.sign_in("bob").await;
     let items = bob.wait_for_items("/queue", 3).await;
-    let audit_id = bob.execute_action(&dead_letter_action(&items[0])).await.1.audit_id;
+    let audit_id = bob
+        .execute_action(&dead_letter_action(&items[0]))
+        .await
+        .1
+        .audit_id;
 
     // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
     let mut document: serde_json::Value = bob.get_json("/openapi.json").await;
     let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
-    for (name, body) in [("plans", json!(dead_letter_action(&items[1]))), ("bulk", bulk)] {
-        document["paths"][format!("/clusters/{{cluster}}/{name}")]["post"]["requestBody"]["content"]["application/json"]
-            ["example"] = body;
+    for (name, body) in [
+        ("plans", json!(dead_letter_action(&items[1]))),
+        ("bulk", bulk),
+    ] {
+        document["paths"][format!("/clusters/{{cluster}}/{name}")]["post"]["requestBody"]["content"]
+            ["application/json"]["example"] = body;
     }
     for (path, methods) in document["paths"].as_object_mut().unwrap() {
-        let Some(parameters) = methods.pointer_mut("/get/parameters").and_then(|list| list.as_array_mut())
+        let Some(parameters) = methods
+            .pointer_mut("/get/parameters")
+            .and_then(|list| list.as_array_mut())
         else {
             continue;
         };
-        for parameter in parameters.iter_mut().filter(|parameter| parameter["required"] == true) {
+        for parameter in parameters
+            .iter_mut()
+            .filter(|parameter| parameter["required"] == true)
+        {
             parameter["example"] = json!(match parameter["name"].as_str().unwrap() {
                 "path" if path.contains("queues") => "/queue",
                 "path" | "q" => "/lock",
@@ -49,7 +65,11 @@ async fn responses_match_openapi_document() {
     }
     let folder = tempfile::tempdir().unwrap();
     write_private_file(folder.path(), "openapi.json", &document.to_string());
-    write_private_file(folder.path(), "schemathesis.toml", "[parameters]\n'path.cluster' = 'test'\n");
+    write_private_file(
+        folder.path(),
+        "schemathesis.toml",
+        "[parameters]\n'path.cluster' = 'test'\n",
+    );
     let arguments = format!(
         "run openapi.json --url {} --phases examples,fuzzing --seed 1 --max-examples {} --suppress-health-check all --request-timeout 30 \
          --checks not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
@@ -57,6 +77,10 @@ async fn responses_match_openapi_document() {
         env_count("ZOOSCOPE_API_EXAMPLES", 8),
     );
     let mut command = Command::new(library.join("bin/schemathesis"));
-    command.args(arguments.split(' ')).args(["--header", "Authorization: Bearer token"]);
-    run(command.env("PYTHONPATH", &library).current_dir(folder.path()));
+    command
+        .args(arguments.split(' '))
+        .args(["--header", "Authorization: Bearer token"]);
+    run(command
+        .env("PYTHONPATH", &library)
+        .current_dir(folder.path()));
 }

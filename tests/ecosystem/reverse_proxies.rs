@@ -31,18 +31,31 @@ impl Site {
     async fn start(config: &str) -> Self {
         let console = Console::start_with_config(NO_ZOOKEEPER, config).await;
         let (authority, port) = (CertificateAuthority::generate(), unused_port());
-        let (files, origin) = (authority.issue_certificate(HOST), format!("https://{HOST}:{port}"));
+        let (files, origin) = (
+            authority.issue_certificate(HOST),
+            format!("https://{HOST}:{port}"),
+        );
         let replacements = vec![
             ("127.0.0.1:9180", console.address().to_owned()),
             ("listen 443", format!("listen 127.0.0.1:{port}")),
             (":443 {", format!(":{port} {{\nbind 127.0.0.1")),
             ("https://ops.example.com", origin.clone()),
-            ("/etc/zooscope/tls.crt", files.certificate.display().to_string()),
+            (
+                "/etc/zooscope/tls.crt",
+                files.certificate.display().to_string(),
+            ),
             ("/etc/zooscope/tls.key", files.key.display().to_string()),
         ];
-        let root = reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
-        let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
-        let http = http.tls_certs_only([root]).resolve(HOST, ([127, 0, 0, 1], port).into()).build().unwrap();
+        let root =
+            reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
+        let http = reqwest::Client::builder()
+            .redirect(reqwest::redirect::Policy::none())
+            .no_proxy();
+        let http = http
+            .tls_certs_only([root])
+            .resolve(HOST, ([127, 0, 0, 1], port).into())
+            .build()
+            .unwrap();
         Self {
             port,
             origin,
@@ -55,7 +68,10 @@ impl Site {
     }
 
     async fn start_with_password() -> Self {
-        Self::start(&(example("zooscope.toml", &[]) + &users_config(&[("ann", Role::Operator, false)]))).await
+        Self::start(
+            &(example("zooscope.toml", &[]) + &users_config(&[("ann", Role::Operator, false)])),
+        )
+        .await
     }
 
     fn get(&self, path: &str) -> RequestBuilder {
@@ -63,16 +79,33 @@ impl Site {
     }
 
     fn post(&self, path: &str, body: &Value) -> RequestBuilder {
-        self.http.post(format!("{}{path}", self.origin)).header("x-zooscope", "1").json(body)
+        self.http
+            .post(format!("{}{path}", self.origin))
+            .header("x-zooscope", "1")
+            .json(body)
     }
 
     async fn send(&mut self, request: RequestBuilder) -> Response {
-        let cookies: Vec<String> =
-            self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let response =
-            request.header("origin", &self.origin).header("cookie", cookies.join("; ")).send().await.unwrap();
+        let cookies: Vec<String> = self
+            .cookies
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        let response = request
+            .header("origin", &self.origin)
+            .header("cookie", cookies.join("; "))
+            .send()
+            .await
+            .unwrap();
         for line in response.headers().get_all("set-cookie") {
-            let (name, value) = line.to_str().unwrap().split(';').next().unwrap().split_once('=').unwrap();
+            let (name, value) = line
+                .to_str()
+                .unwrap()
+                .split(';')
+                .next()
+                .unwrap()
+                .split_once('=')
+                .unwrap();
             self.cookies.insert(name.to_owned(), value.to_owned());
         }
         response
@@ -80,19 +113,40 @@ impl Site {
 
     async fn sign_in(&mut self) {
         let response = self
-            .send(self.post("/zooscope/api/v1/login", &json!({"user": "ann", "password": PASSWORD})))
+            .send(self.post(
+                "/zooscope/api/v1/login",
+                &json!({"user": "ann", "password": PASSWORD}),
+            ))
             .await;
         let cookie = response.headers()["set-cookie"].to_str().unwrap();
-        assert!(cookie.starts_with("__Secure-zooscope-") && cookie.contains("Path=/zooscope;"), "{cookie}");
+        assert!(
+            cookie.starts_with("__Secure-zooscope-") && cookie.contains("Path=/zooscope;"),
+            "{cookie}"
+        );
     }
 
     async fn assert_operator_can_work(&mut self) {
-        let page = self.send(self.get("/zooscope/")).await.text().await.unwrap();
+        let page = self
+            .send(self.get("/zooscope/"))
+            .await
+            .text()
+            .await
+            .unwrap();
         assert!(page.contains("\"/zooscope/assets/site-"));
-        let freeze = self.post("/zooscope/api/v1/freeze", &json!({"on": true, "reason": "a test"}));
-        let user: Value =
-            self.send(freeze.header("x-forwarded-groups", "zookeeper-admins")).await.json().await.unwrap();
-        assert!(user["role"] == "operator" && user["frozen"].is_string(), "{user}");
+        let freeze = self.post(
+            "/zooscope/api/v1/freeze",
+            &json!({"on": true, "reason": "a test"}),
+        );
+        let user: Value = self
+            .send(freeze.header("x-forwarded-groups", "zookeeper-admins"))
+            .await
+            .json()
+            .await
+            .unwrap();
+        assert!(
+            user["role"] == "operator" && user["frozen"].is_string(),
+            "{user}"
+        );
         let stream = self
             .get("/zooscope/api/v1/clusters/test/stream")
             .header("connection", "Upgrade")
@@ -128,11 +182,19 @@ async fn caddy_example_works() {
 
 #[tokio::test]
 async fn oauth2_proxy_example_works() {
-    let (idp, folder, secret) =
-        (IdentityProvider::start().await, tempfile::tempdir().unwrap(), "s".repeat(32));
-    let file = write_private_file(folder.path(), "secret", &secret).display().to_string();
-    let mut site =
-        Site::start(&example("oauth2/zooscope.toml", &[("/etc/zooscope/proxy-secret", file)])).await;
+    let (idp, folder, secret) = (
+        IdentityProvider::start().await,
+        tempfile::tempdir().unwrap(),
+        "s".repeat(32),
+    );
+    let file = write_private_file(folder.path(), "secret", &secret)
+        .display()
+        .to_string();
+    let mut site = Site::start(&example(
+        "oauth2/zooscope.toml",
+        &[("/etc/zooscope/proxy-secret", file)],
+    ))
+    .await;
     let port = unused_port();
     site.replacements.extend([
         ("127.0.0.1:4180;", format!("127.0.0.1:{port};")),
@@ -140,25 +202,38 @@ async fn oauth2_proxy_example_works() {
         ("https://login.example.com", idp.issuer.clone()),
         ("PROXY_SECRET", secret.clone()),
     ]);
-    let command =
-        format!("oauth2-proxy --config config --client-secret {CLIENT_SECRET} --cookie-secret {secret}");
-    let proxy =
-        Service::start(&command, &[("config", &example("oauth2/oauth2-proxy.cfg", &site.replacements))]);
+    let command = format!(
+        "oauth2-proxy --config config --client-secret {CLIENT_SECRET} --cookie-secret {secret}"
+    );
+    let proxy = Service::start(
+        &command,
+        &[(
+            "config",
+            &example("oauth2/oauth2-proxy.cfg", &site.replacements),
+        )],
+    );
     let nginx = start_nginx(&example("oauth2/nginx.conf", &site.replacements));
     proxy.wait_for_port(port).await;
     nginx.wait_for_port(site.port).await;
 
     let page = "/zooscope/c/test/locks?q=a&sort=held";
-    let response = site.send(site.get(page).header("x-forwarded-user", "ann")).await;
+    let response = site
+        .send(site.get(page).header("x-forwarded-user", "ann"))
+        .await;
     let mut request = AuthorizationRequest::parse(response.headers()["location"].to_str().unwrap());
     request.parameters.entry("nonce".to_owned()).or_default();
     let mut claims = idp.claims(&request, "ann", &["staff", "sre"]);
     claims["email"] = "ann@example.com".into();
     let code = idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
     let state = encode_query(request.get("state"));
-    let response = site.send(site.get(&format!("/oauth2/callback?code={code}&state={state}"))).await;
+    let response = site
+        .send(site.get(&format!("/oauth2/callback?code={code}&state={state}")))
+        .await;
     assert!(
-        response.headers().get("location").is_some_and(|location| location == page),
+        response
+            .headers()
+            .get("location")
+            .is_some_and(|location| location == page),
         "{response:?} {}",
         proxy.log()
     );

@@ -18,20 +18,32 @@ pub struct AlertReceiver(pub Arc<Mutex<Vec<(HeaderMap, String)>>>);
 impl AlertReceiver {
     pub async fn start(port: u16) -> Self {
         let receiver = Self::default();
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        let router = Router::new().fallback(record_request).with_state(receiver.clone());
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port))
+            .await
+            .unwrap();
+        let router = Router::new()
+            .fallback(record_request)
+            .with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         receiver
     }
 
     pub fn messages(&self) -> Vec<Value> {
-        self.0.lock().iter().map(|(_, body)| serde_json::from_str(body).unwrap()).collect()
+        self.0
+            .lock()
+            .iter()
+            .map(|(_, body)| serde_json::from_str(body).unwrap())
+            .collect()
     }
 
     pub async fn wait_for_messages(&self, count: usize, limit: Duration) -> Vec<Value> {
         eventually(&format!("{count} alerts arrive"), limit, async || {
             let messages = self.messages();
-            if messages.len() >= count { Ok(messages) } else { Err(messages) }
+            if messages.len() >= count {
+                Ok(messages)
+            } else {
+                Err(messages)
+            }
         })
         .await
     }

@@ -11,7 +11,9 @@ use zooscope_protocol::api::{
     AuditPage, CSRF_HEADER, ClusterBody, ExecuteRequest, LockBody, Page, Problem, QueueBody,
 };
 use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
-use zooscope_protocol::{Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target};
+use zooscope_protocol::{
+    Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target,
+};
 
 use crate::console::CLUSTER;
 use crate::{TIMEOUT, eventually};
@@ -29,20 +31,33 @@ pub struct Reply {
 
 impl Reply {
     pub fn json<T: DeserializeOwned>(&self) -> T {
-        serde_json::from_str(&self.text)
-            .unwrap_or_else(|error| panic!("{error} in the body of a {}: {}", self.status, self.text))
+        serde_json::from_str(&self.text).unwrap_or_else(|error| {
+            panic!("{error} in the body of a {}: {}", self.status, self.text)
+        })
     }
 
     pub fn result<T: DeserializeOwned>(&self) -> ApiResult<T> {
-        if self.status == 200 { Ok(self.json()) } else { Err(Box::new(self.problem())) }
+        if self.status == 200 {
+            Ok(self.json())
+        } else {
+            Err(Box::new(self.problem()))
+        }
     }
 
     /// Checks that the body is a valid problem.
     pub fn problem(&self) -> Problem {
-        assert_eq!(self.media_type, "application/problem+json", "{}: {}", self.status, self.text);
+        assert_eq!(
+            self.media_type, "application/problem+json",
+            "{}: {}",
+            self.status, self.text
+        );
         let problem: Problem = self.json();
         assert_eq!(problem.status, self.status, "{}", self.text);
-        assert!(problem.detail.len() > 10, "the detail is a sentence: {}", self.text);
+        assert!(
+            problem.detail.len() > 10,
+            "the detail is a sentence: {}",
+            self.text
+        );
         problem
     }
 }
@@ -57,13 +72,20 @@ pub struct ApiClient {
 
 impl ApiClient {
     pub(crate) fn new(http: reqwest::Client, base_url: String) -> Self {
-        Self { http, base_url, credentials: HeaderMap::new() }
+        Self {
+            http,
+            base_url,
+            credentials: HeaderMap::new(),
+        }
     }
 
     /// A client that authenticates with these headers.
     pub fn with_headers(&self, headers: &[(&str, &str)]) -> Self {
         let parse = |(name, value): &(&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
-        Self { credentials: headers.iter().map(parse).collect(), ..self.clone() }
+        Self {
+            credentials: headers.iter().map(parse).collect(),
+            ..self.clone()
+        }
     }
 
     pub fn with_cookie(&self, cookie: &str) -> Self {
@@ -85,16 +107,26 @@ impl ApiClient {
     }
 
     pub fn root_request(&self, method: &str, path: &str) -> reqwest::RequestBuilder {
-        self.http.request(method.parse().expect("a method"), self.url(path)).headers(self.credentials.clone())
+        self.http
+            .request(method.parse().expect("a method"), self.url(path))
+            .headers(self.credentials.clone())
     }
 
     pub async fn send(&self, request: reqwest::RequestBuilder) -> Reply {
         let response = request.send().await.expect("the console responds");
         let headers = response.headers().clone();
-        let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let media_type = headers
+            .get(CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
         let media_type = media_type.split(';').next().unwrap_or_default().to_owned();
         let status = response.status().as_u16();
-        Reply { status, media_type, headers, text: response.text().await.expect("a body") }
+        Reply {
+            status,
+            media_type,
+            headers,
+            text: response.text().await.expect("a body"),
+        }
     }
 
     pub async fn get(&self, path: &str) -> Reply {
@@ -109,12 +141,24 @@ impl ApiClient {
     }
 
     /// Polls a URL until its body passes a check.
-    pub async fn wait_for_json<T: DeserializeOwned>(&self, path: &str, check: impl Fn(&T) -> bool) -> T {
-        eventually(&format!("GET {path} returns the expected body"), TIMEOUT, async || {
-            let reply = self.get(path).await;
-            assert!(matches!(reply.status, 200 | 404 | 409 | 503), "GET {path}: {}", reply.text);
-            reply.result().ok().filter(&check).ok_or(reply.text)
-        })
+    pub async fn wait_for_json<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        check: impl Fn(&T) -> bool,
+    ) -> T {
+        eventually(
+            &format!("GET {path} returns the expected body"),
+            TIMEOUT,
+            async || {
+                let reply = self.get(path).await;
+                assert!(
+                    matches!(reply.status, 200 | 404 | 409 | 503),
+                    "GET {path}: {}",
+                    reply.text
+                );
+                reply.result().ok().filter(&check).ok_or(reply.text)
+            },
+        )
         .await
     }
 
@@ -123,22 +167,34 @@ impl ApiClient {
     }
 
     pub async fn post(&self, path: &str, body: &impl Serialize) -> Reply {
-        let request = self.request("POST", path).headers(self.site_headers()).json(body);
+        let request = self
+            .request("POST", path)
+            .headers(self.site_headers())
+            .json(body);
         self.send(request).await
     }
 
     pub async fn put(&self, path: &str, body: &impl Serialize) -> Reply {
-        self.send(self.request("PUT", path).headers(self.site_headers()).json(body)).await
+        self.send(
+            self.request("PUT", path)
+                .headers(self.site_headers())
+                .json(body),
+        )
+        .await
     }
 
     pub async fn delete(&self, path: &str) -> Reply {
-        self.send(self.request("DELETE", path).headers(self.site_headers())).await
+        self.send(self.request("DELETE", path).headers(self.site_headers()))
+            .await
     }
 
     /// The headers that the site sends with requests that change something.
     pub fn site_headers(&self) -> HeaderMap {
-        let origin = HeaderValue::from_str(self.url("").trim_end_matches(crate::reverse_proxy::base_path()))
-            .expect("an origin");
+        let origin = HeaderValue::from_str(
+            self.url("")
+                .trim_end_matches(crate::reverse_proxy::base_path()),
+        )
+        .expect("an origin");
         let mut headers = HeaderMap::new();
         headers.insert(CSRF_HEADER, HeaderValue::from_static("1"));
         headers.insert(ORIGIN, origin);
@@ -147,64 +203,104 @@ impl ApiClient {
 
     pub async fn cluster_info(&self) -> ClusterBody {
         let clusters: Vec<ClusterBody> = self.get_json("/clusters").await;
-        clusters.into_iter().find(|cluster| cluster.info.name == CLUSTER).expect("the cluster of the test")
+        clusters
+            .into_iter()
+            .find(|cluster| cluster.info.name == CLUSTER)
+            .expect("the cluster of the test")
     }
 
     pub async fn wait_until_live(&self, limit: Duration) -> ClusterBody {
         eventually("the mirror is live", limit, async || {
             let cluster = self.cluster_info().await;
-            if cluster.info.status == ClusterStatus::Live { Ok(cluster) } else { Err(cluster) }
+            if cluster.info.status == ClusterStatus::Live {
+                Ok(cluster)
+            } else {
+                Err(cluster)
+            }
         })
         .await
     }
 
     pub async fn locks(&self) -> Vec<LockBody> {
-        self.get_json::<Page<LockBody>>(&format!("/clusters/{CLUSTER}/locks?limit=1000")).await.items
+        self.get_json::<Page<LockBody>>(&format!("/clusters/{CLUSTER}/locks?limit=1000"))
+            .await
+            .items
     }
 
     /// `None` if no lock is recognised there.
     pub async fn lock(&self, path: &str) -> Option<LockBody> {
-        self.get_optional(&format!("/clusters/{CLUSTER}/locks/at?path={}", encode_query(path))).await
+        self.get_optional(&format!(
+            "/clusters/{CLUSTER}/locks/at?path={}",
+            encode_query(path)
+        ))
+        .await
     }
 
     pub async fn wait_for_lock(&self, path: &str, check: impl Fn(&Lock) -> bool) -> Lock {
         let url = format!("/clusters/{CLUSTER}/locks/at?path={}", encode_query(path));
-        self.wait_for_json(&url, |body: &LockBody| check(&body.lock)).await.lock
+        self.wait_for_json(&url, |body: &LockBody| check(&body.lock))
+            .await
+            .lock
     }
 
     pub async fn wait_for_holder(&self, path: &str) -> Member {
-        self.wait_for_lock(path, |lock| !lock.holders.is_empty()).await.holders.remove(0)
+        self.wait_for_lock(path, |lock| !lock.holders.is_empty())
+            .await
+            .holders
+            .remove(0)
     }
 
     /// `None` if no queue is recognised there.
     pub async fn queue(&self, path: &str) -> Option<QueueBody> {
-        self.get_optional(&format!("/clusters/{CLUSTER}/queues/at?path={}", encode_query(path))).await
+        self.get_optional(&format!(
+            "/clusters/{CLUSTER}/queues/at?path={}",
+            encode_query(path)
+        ))
+        .await
     }
 
     /// The first 1,000 items, in the order in which consumers take them.
     pub async fn items(&self, path: &str) -> Vec<Item> {
-        let path = format!("/clusters/{CLUSTER}/queues/items?limit=1000&path={}", encode_query(path));
+        let path = format!(
+            "/clusters/{CLUSTER}/queues/items?limit=1000&path={}",
+            encode_query(path)
+        );
         self.get_json::<Page<Item>>(&path).await.items
     }
 
     pub async fn wait_for_items(&self, path: &str, count: usize) -> Vec<Item> {
-        eventually(&format!("{path} has {count} items"), TIMEOUT, async || match self.queue(path).await {
-            Some(queue) if queue.queue.depth as usize == count => {
-                let items = self.items(path).await;
-                if items.len() == count { Ok(items) } else { Err(items.len()) }
-            }
-            other => Err(other.map_or(0, |queue| queue.queue.depth as usize)),
-        })
+        eventually(
+            &format!("{path} has {count} items"),
+            TIMEOUT,
+            async || match self.queue(path).await {
+                Some(queue) if queue.queue.depth as usize == count => {
+                    let items = self.items(path).await;
+                    if items.len() == count {
+                        Ok(items)
+                    } else {
+                        Err(items.len())
+                    }
+                }
+                other => Err(other.map_or(0, |queue| queue.queue.depth as usize)),
+            },
+        )
         .await
     }
 
     pub async fn node(&self, path: &str) -> Option<Node> {
-        self.get_optional(&format!("/clusters/{CLUSTER}/node?path={}", encode_query(path))).await
+        self.get_optional(&format!(
+            "/clusters/{CLUSTER}/node?path={}",
+            encode_query(path)
+        ))
+        .await
     }
 
     pub async fn wait_for_znode(&self, path: &str) -> Node {
         // `node` reads ZooKeeper itself, `children` the mirror.
-        let url = format!("/clusters/{CLUSTER}/children?limit=1&path={}", encode_query(path));
+        let url = format!(
+            "/clusters/{CLUSTER}/children?limit=1&path={}",
+            encode_query(path)
+        );
         eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
             self.get_optional::<Page<Child>>(&url).await.ok_or(())?;
             self.node(path).await.ok_or(())
@@ -214,23 +310,37 @@ impl ApiClient {
 
     pub async fn wait_for_target(&self, path: &str) -> Target {
         let Node { path, stat, .. } = self.wait_for_znode(path).await;
-        Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+        Target {
+            path,
+            czxid: stat.czxid,
+            version: stat.version,
+            session: stat.owner(),
+        }
     }
 
     /// Waits until the mirror shows this data version.
     pub async fn wait_for_version(&self, path: &str, version: i32) {
         let (parent, name) = path.rsplit_once('/').expect("an absolute path");
         let parent = if parent.is_empty() { "/" } else { parent };
-        let url = format!("/clusters/{CLUSTER}/children?limit=10000&path={}", encode_query(parent));
+        let url = format!(
+            "/clusters/{CLUSTER}/children?limit=10000&path={}",
+            encode_query(parent)
+        );
         let has_version = |child: &Child| child.name == name && child.version == version;
-        self.wait_for_json(&url, |page: &Page<Child>| page.items.iter().any(has_version)).await;
+        self.wait_for_json(&url, |page: &Page<Child>| {
+            page.items.iter().any(has_version)
+        })
+        .await;
     }
 
     pub async fn children(&self, path: &str) -> Vec<Child> {
         let mut rows = Vec::new();
         let mut after = String::new();
         loop {
-            let url = format!("/clusters/{CLUSTER}/children?limit=10000&path={}{after}", encode_query(path));
+            let url = format!(
+                "/clusters/{CLUSTER}/children?limit=10000&path={}{after}",
+                encode_query(path)
+            );
             let page: Page<Child> = self.get_json(&url).await;
             rows.extend(page.items);
             match page.next {
@@ -245,18 +355,29 @@ impl ApiClient {
     }
 
     pub async fn plan(&self, action: &Action) -> ApiResult<Plan> {
-        self.post(&format!("/clusters/{CLUSTER}/plans"), action).await.result()
+        self.post(&format!("/clusters/{CLUSTER}/plans"), action)
+            .await
+            .result()
     }
 
     /// Retries until the mirror shows the znodes that the action needs.
     pub async fn wait_for_plan(&self, action: &Action) -> Plan {
-        eventually("the action can be planned", TIMEOUT, async || self.plan(action).await).await
+        eventually("the action can be planned", TIMEOUT, async || {
+            self.plan(action).await
+        })
+        .await
     }
 
     /// For tests that spawn the request, because the console is killed before it responds.
-    pub fn execution_request(&self, digest: &str, body: &ExecuteRequest) -> reqwest::RequestBuilder {
+    pub fn execution_request(
+        &self,
+        digest: &str,
+        body: &ExecuteRequest,
+    ) -> reqwest::RequestBuilder {
         let path = format!("/clusters/{CLUSTER}/plans/{digest}/execute");
-        self.request("POST", &path).headers(self.site_headers()).json(body)
+        self.request("POST", &path)
+            .headers(self.site_headers())
+            .json(body)
     }
 
     /// Like [`Self::execute`], but returns the raw reply.
@@ -266,7 +387,8 @@ impl ApiClient {
 
     /// Like [`Self::execute_plan`], but returns the raw reply.
     pub async fn post_confirmation(&self, plan: &Plan, key: &str) -> Reply {
-        self.post_execution(&plan.digest, &confirmation(&plan.confirm.expected, key)).await
+        self.post_execution(&plan.digest, &confirmation(&plan.confirm.expected, key))
+            .await
     }
 
     pub async fn execute(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<ExecutionResult> {
@@ -280,30 +402,47 @@ impl ApiClient {
 
     /// Plans and executes an action, which must succeed.
     pub async fn execute_action(&self, action: &Action) -> (Plan, ExecutionResult) {
-        let plan = self.plan(action).await.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+        let plan = self
+            .plan(action)
+            .await
+            .unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
         let result = self.execute_plan(&plan, &plan.digest[..32]).await;
         let result = result.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
-        assert_eq!(result.outcome, Outcome::Done, "{action:?}: {:?}", result.refusal);
+        assert_eq!(
+            result.outcome,
+            Outcome::Done,
+            "{action:?}: {:?}",
+            result.refusal
+        );
         (plan, result)
     }
 
     pub async fn plan_bulk(&self, request: &impl Serialize) -> ApiResult<BulkPlan> {
-        self.post(&format!("/clusters/{CLUSTER}/bulk"), request).await.result()
+        self.post(&format!("/clusters/{CLUSTER}/bulk"), request)
+            .await
+            .result()
     }
 
     pub async fn start_bulk(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<BulkProgress> {
-        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), body).await.result()
+        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), body)
+            .await
+            .result()
     }
 
     pub async fn bulk(&self, digest: &str) -> BulkProgress {
-        self.get_json(&format!("/clusters/{CLUSTER}/bulk/{digest}?limit=10000")).await
+        self.get_json(&format!("/clusters/{CLUSTER}/bulk/{digest}?limit=10000"))
+            .await
     }
 
     pub async fn wait_for_bulk(&self, digest: &str, limit: Duration) -> BulkProgress {
         let without_results = format!("/clusters/{CLUSTER}/bulk/{digest}?limit=1");
         eventually("the bulk has ended", limit, async || {
             let progress: BulkProgress = self.get_json(&without_results).await;
-            if progress.is_finished() { Ok(()) } else { Err((progress.state, progress.left)) }
+            if progress.is_finished() {
+                Ok(())
+            } else {
+                Err((progress.state, progress.left))
+            }
         })
         .await;
         self.bulk(digest).await
@@ -312,7 +451,9 @@ impl ApiClient {
     /// Confirms and executes a bulk plan, and waits until it has ended.
     pub async fn run_bulk(&self, plan: &BulkPlan, limit: Duration) -> BulkProgress {
         let confirmed = confirmation(&plan.confirm.expected, &plan.digest[..32]);
-        self.start_bulk(&plan.digest, &confirmed).await.unwrap_or_else(|problem| panic!("{problem:?}"));
+        self.start_bulk(&plan.digest, &confirmed)
+            .await
+            .unwrap_or_else(|problem| panic!("{problem:?}"));
         self.wait_for_bulk(&plan.digest, limit).await
     }
 
@@ -337,7 +478,11 @@ pub fn confirmation(expected: &str, key: &str) -> ExecuteRequest {
 }
 
 pub fn encode_query(text: &str) -> String {
-    const ESCAPED: &AsciiSet =
-        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~')
+        .remove(b'/');
     utf8_percent_encode(text, ESCAPED).to_string()
 }

@@ -65,8 +65,11 @@ impl Browser {
             format!("--user-data-dir={}", driver.profile_directory().display()),
         ];
         if !options.local_hostnames.is_empty() {
-            let rules: Vec<_> =
-                options.local_hostnames.iter().map(|name| format!("MAP {name} 127.0.0.1")).collect();
+            let rules: Vec<_> = options
+                .local_hostnames
+                .iter()
+                .map(|name| format!("MAP {name} 127.0.0.1"))
+                .collect();
             arguments.push(format!("--host-resolver-rules={}", rules.join(",")));
         }
         if is_root() {
@@ -74,19 +77,34 @@ impl Browser {
             arguments.push("--no-sandbox".to_owned());
         }
         let mut capabilities = serde_json::Map::new();
-        capabilities
-            .insert("goog:chromeOptions".to_owned(), json!({"args": arguments, "binary": driver.chromium}));
+        capabilities.insert(
+            "goog:chromeOptions".to_owned(),
+            json!({"args": arguments, "binary": driver.chromium}),
+        );
         let mut logs = json!({"browser": "ALL"});
         if options.record_network {
             logs["performance"] = json!("ALL");
         }
         capabilities.insert("goog:loggingPrefs".to_owned(), logs);
         let mut builder = ClientBuilder::new(HttpConnector::new());
-        let client = builder.capabilities(capabilities).connect(&driver.url("")).await;
-        let client =
-            client.unwrap_or_else(|error| panic!("cannot start Chromium: {error}; {}", driver.log()));
-        let session = client.session_id().await.ok().flatten().expect("a chromedriver session");
-        Self { client, session, driver, console_errors: Mutex::default() }
+        let client = builder
+            .capabilities(capabilities)
+            .connect(&driver.url(""))
+            .await;
+        let client = client
+            .unwrap_or_else(|error| panic!("cannot start Chromium: {error}; {}", driver.log()));
+        let session = client
+            .session_id()
+            .await
+            .ok()
+            .flatten()
+            .expect("a chromedriver session");
+        Self {
+            client,
+            session,
+            driver,
+            console_errors: Mutex::default(),
+        }
     }
 
     /// The fantoccini client, for everything else.
@@ -95,7 +113,10 @@ impl Browser {
     }
 
     pub async fn open(&self, url: &str) {
-        self.client.goto(url).await.unwrap_or_else(|error| panic!("{url}: {error}"));
+        self.client
+            .goto(url)
+            .await
+            .unwrap_or_else(|error| panic!("{url}: {error}"));
     }
 
     /// Waits for the element with this `data-testid`.
@@ -106,12 +127,17 @@ impl Browser {
     /// Waits for the first element that matches a CSS selector.
     pub async fn find(&self, selector: &str) -> Element {
         // Navigation causes several kinds of errors, so retry after any of them.
-        self.wait_for(&format!("{selector} exists"), async || self.client.find(Locator::Css(selector)).await)
-            .await
+        self.wait_for(&format!("{selector} exists"), async || {
+            self.client.find(Locator::Css(selector)).await
+        })
+        .await
     }
 
     pub async fn count(&self, selector: &str) -> usize {
-        self.client.find_all(Locator::Css(selector)).await.map_or(0, |found| found.len())
+        self.client
+            .find_all(Locator::Css(selector))
+            .await
+            .map_or(0, |found| found.len())
     }
 
     /// The text of the first match, or an empty string.
@@ -124,15 +150,23 @@ impl Browser {
 
     /// Clicks the element with this `data-testid` as soon as it is enabled.
     pub async fn click(&self, id: &str) {
-        self.click_selector(&format!("[data-testid=\"{id}\"]")).await;
+        self.click_selector(&format!("[data-testid=\"{id}\"]"))
+            .await;
     }
 
     /// Clicks the first match as soon as it is enabled. Retries if the element moves.
     pub async fn click_selector(&self, selector: &str) {
-        self.wait_for(&format!("{selector} can be clicked"), async || -> Result<(), Box<dyn Error>> {
-            let element = self.find(selector).await;
-            if element.is_enabled().await? { Ok(element.click().await?) } else { Err("disabled".into()) }
-        })
+        self.wait_for(
+            &format!("{selector} can be clicked"),
+            async || -> Result<(), Box<dyn Error>> {
+                let element = self.find(selector).await;
+                if element.is_enabled().await? {
+                    Ok(element.click().await?)
+                } else {
+                    Err("disabled".into())
+                }
+            },
+        )
         .await;
     }
 
@@ -155,17 +189,26 @@ impl Browser {
         use fantoccini::actions::{InputSource as _, KeyAction, KeyActions};
         let mut actions = KeyActions::new("keyboard".to_owned());
         for key in keys.chars() {
-            actions = actions.then(KeyAction::Down { value: key }).then(KeyAction::Up { value: key });
+            actions = actions
+                .then(KeyAction::Down { value: key })
+                .then(KeyAction::Up { value: key });
         }
-        self.client.perform_actions(actions).await.expect("the browser accepts keys");
+        self.client
+            .perform_actions(actions)
+            .await
+            .expect("the browser accepts keys");
     }
 
     pub async fn script(&self, script: &str) -> Value {
-        self.client.execute(script, Vec::new()).await.unwrap_or_else(|error| panic!("{script}: {error}"))
+        self.client
+            .execute(script, Vec::new())
+            .await
+            .unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
     pub async fn script_as<T: DeserializeOwned>(&self, script: &str) -> T {
-        serde_json::from_value(self.script(script).await).unwrap_or_else(|error| panic!("{script}: {error}"))
+        serde_json::from_value(self.script(script).await)
+            .unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
     /// Runs a script that passes its result to `done`.
@@ -176,8 +219,10 @@ impl Browser {
     }
 
     pub async fn set_width(&self, width: u32) {
-        let metrics = json!({"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600});
-        self.devtools("Emulation.setDeviceMetricsOverride", metrics).await;
+        let metrics =
+            json!({"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600});
+        self.devtools("Emulation.setDeviceMetricsOverride", metrics)
+            .await;
     }
 
     /// `scheme` is `light` or `dark`.
@@ -189,14 +234,15 @@ impl Browser {
     /// Open connections stay open. Use a [`crate::proxy::Proxy`] to break those.
     pub async fn set_offline(&self, offline: bool) {
         self.devtools("Network.enable", json!({})).await;
-        let network =
-            json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
-        self.devtools("Network.emulateNetworkConditions", network).await;
+        let network = json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
+        self.devtools("Network.emulateNetworkConditions", network)
+            .await;
     }
 
     /// How many pixels the page is wider than the window.
     pub async fn horizontal_overflow(&self) -> i64 {
-        let script = "return document.documentElement.scrollWidth - document.documentElement.clientWidth";
+        let script =
+            "return document.documentElement.scrollWidth - document.documentElement.clientWidth";
         self.script_as(script).await
     }
 
@@ -217,8 +263,10 @@ impl Browser {
     }
 
     async fn save_screenshot(&self, name: &str) -> PathBuf {
-        let directory = std::env::var_os("ZOOSCOPE_SHOTS")
-            .map_or_else(|| crate::requirements::package_file("../target/shots"), PathBuf::from);
+        let directory = std::env::var_os("ZOOSCOPE_SHOTS").map_or_else(
+            || crate::requirements::package_file("../target/shots"),
+            PathBuf::from,
+        );
         let path = directory.join(format!("{name}.png"));
         let png = self.client.screenshot().await.expect("a screenshot");
         std::fs::create_dir_all(&directory).expect("a directory for screenshots");
@@ -229,14 +277,18 @@ impl Browser {
     /// The lines that the page has logged since the last call.
     pub async fn console_lines(&self) -> Vec<ConsoleLine> {
         let lines = self.log_lines("browser").await;
-        self.console_errors.lock().extend(lines.iter().filter(|line| line.level == "SEVERE").cloned());
+        self.console_errors
+            .lock()
+            .extend(lines.iter().filter(|line| line.level == "SEVERE").cloned());
         lines
     }
 
     /// Ignores errors that the test has caused on purpose. Panics still count.
     pub async fn clear_console_errors(&self) {
         self.console_lines().await;
-        self.console_errors.lock().retain(|line| line.message.contains("panicked at"));
+        self.console_errors
+            .lock()
+            .retain(|line| line.message.contains("panicked at"));
     }
 
     /// Fails if the page logged errors.
@@ -245,16 +297,23 @@ impl Browser {
         let errors = self.console_errors.lock().clone();
         let url = self.client.current_url().await;
         if !errors.is_empty() {
-            self.fail(&format!("errors on the console at {url:?}: {errors:#?}")).await;
+            self.fail(&format!("errors on the console at {url:?}: {errors:#?}"))
+                .await;
         }
         self.client.close().await.expect("the browser closes");
     }
 
     /// Saves a screenshot and panics.
     async fn fail(&self, message: &str) -> ! {
-        let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
+        let test = std::thread::current()
+            .name()
+            .unwrap_or("test")
+            .replace("::", "-");
         let path = self.save_screenshot(&format!("failed-{test}")).await;
         let lines = self.console_lines().await;
-        panic!("{message}\nscreenshot: {}\nthe browser's console: {lines:#?}", path.display());
+        panic!(
+            "{message}\nscreenshot: {}\nthe browser's console: {lines:#?}",
+            path.display()
+        );
     }
 }

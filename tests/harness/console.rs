@@ -62,15 +62,24 @@ impl Console {
     pub async fn start_demo() -> Self {
         let command = |_: &Path| {
             let mut command = crate::command(process::binary());
-            command.env("ZOOKEEPER_HOME", zookeeper_home()).env("PYTHONPATH", python_packages());
+            command
+                .env("ZOOKEEPER_HOME", zookeeper_home())
+                .env("PYTHONPATH", python_packages());
             command
         };
         Self::launch(vec!["demo".to_owned()], "", HTTP.clone(), command).await
     }
 
     /// `http` may, for example, trust the console's certificate.
-    pub async fn start_with_client(arguments: Vec<String>, config: &str, http: reqwest::Client) -> Self {
-        Self::launch(arguments, config, http, |_| crate::command(process::binary())).await
+    pub async fn start_with_client(
+        arguments: Vec<String>,
+        config: &str,
+        http: reqwest::Client,
+    ) -> Self {
+        Self::launch(arguments, config, http, |_| {
+            crate::command(process::binary())
+        })
+        .await
     }
 
     /// Runs the console without privileges on a read-only file system. Needs root.
@@ -86,19 +95,30 @@ impl Console {
         http: reqwest::Client,
         command: impl FnOnce(&Path) -> Command,
     ) -> Self {
-        let directory = tempfile::Builder::new().prefix("zooscope-console-").tempdir().expect("a directory");
+        let directory = tempfile::Builder::new()
+            .prefix("zooscope-console-")
+            .tempdir()
+            .expect("a directory");
         if !config.is_empty() {
             crate::write_private_file(directory.path(), "zooscope.toml", config);
         }
         let command = command(directory.path());
-        let (child, mut url) = process::spawn(command, &arguments, "127.0.0.1:0", directory.path()).await;
+        let (child, mut url) =
+            process::spawn(command, &arguments, "127.0.0.1:0", directory.path()).await;
         let address = url.split('/').nth(2).expect("a URL").to_owned();
         let mut nginx = None;
         if !base_path().is_empty() {
             let (service, public_url) = start_plain_nginx(&address).await;
             (nginx, url) = (Some(service), public_url);
         }
-        Self { child, address, client: ApiClient::new(http, url), arguments, directory, _nginx: nginx }
+        Self {
+            child,
+            address,
+            client: ApiClient::new(http, url),
+            arguments,
+            directory,
+            _nginx: nginx,
+        }
     }
 
     /// Simulates a crash. Address and data are kept for [`Console::restart`].
@@ -124,8 +144,13 @@ impl Console {
         }
         let mut command = crate::command(process::binary());
         command.envs(variables.iter().copied());
-        (self.child, _) =
-            process::spawn(command, &self.arguments, self.address(), self.directory.path()).await;
+        (self.child, _) = process::spawn(
+            command,
+            &self.arguments,
+            self.address(),
+            self.directory.path(),
+        )
+        .await;
     }
 
     pub async fn restart_with(&mut self, ensembles: &[&str], flags: &[&str]) {
@@ -135,18 +160,31 @@ impl Console {
 
     /// Stops the console when it reaches a failpoint for the nth time. Release builds have no failpoints.
     pub fn arm_failpoint(&self, point: &str, nth: u32) {
-        std::fs::write(self.directory.path().join("arm"), format!("{point} {nth}")).expect("a file");
+        std::fs::write(self.directory.path().join("arm"), format!("{point} {nth}"))
+            .expect("a file");
     }
 
     pub fn arm_panic_failpoint(&self, point: &str) {
-        std::fs::write(self.directory.path().join("arm"), format!("{point} panic")).expect("a file");
+        std::fs::write(self.directory.path().join("arm"), format!("{point} panic"))
+            .expect("a file");
     }
 
     /// Waits until the console has stopped at the failpoint.
     pub async fn wait_for_failpoint(&self) {
         let file = self.directory.path().join("reached");
-        let reached = async || if file.exists() { Ok(()) } else { Err(self.log()) };
-        eventually("the console stops at the failpoint", Duration::from_secs(120), reached).await;
+        let reached = async || {
+            if file.exists() {
+                Ok(())
+            } else {
+                Err(self.log())
+            }
+        };
+        eventually(
+            "the console stops at the failpoint",
+            Duration::from_secs(120),
+            reached,
+        )
+        .await;
     }
 
     /// Lets the console continue.
@@ -168,7 +206,11 @@ impl Console {
     pub async fn wait_for_log(&self, text: &str, count: usize) {
         eventually(&format!("the log contains {text:?}"), TIMEOUT, async || {
             let log = self.log();
-            if log.matches(text).count() >= count { Ok(()) } else { Err(log) }
+            if log.matches(text).count() >= count {
+                Ok(())
+            } else {
+                Err(log)
+            }
         })
         .await;
     }
@@ -197,8 +239,13 @@ impl Console {
     /// Replaces the configuration file, and sends `SIGHUP`.
     pub fn reload_config(&self, toml: &str) {
         self.write_config(toml);
-        let status = Command::new("kill").args(["-HUP", &self.pid().to_string()]).status();
-        assert!(status.expect("`kill` is installed").success(), "the signal is sent");
+        let status = Command::new("kill")
+            .args(["-HUP", &self.pid().to_string()])
+            .status();
+        assert!(
+            status.expect("`kill` is installed").success(),
+            "the signal is sent"
+        );
     }
 
     /// Appends to the configuration, and waits until the console has reloaded it.
@@ -212,16 +259,25 @@ impl Console {
     pub fn limit_file_size(&self, bytes: Option<u64>) {
         let limit = bytes.map_or("unlimited".to_owned(), |bytes| bytes.to_string());
         let limit = format!("--fsize={limit}:unlimited");
-        let status = Command::new("prlimit").args(["--pid", &self.pid().to_string(), &limit]).status();
-        assert!(status.expect("`prlimit` is installed").success(), "the limit is set");
+        let status = Command::new("prlimit")
+            .args(["--pid", &self.pid().to_string(), &limit])
+            .status();
+        assert!(
+            status.expect("`prlimit` is installed").success(),
+            "the limit is set"
+        );
     }
 
     /// Lets all other processes run first, as if the console had its own machine.
     pub fn lower_priority(&self) {
-        let threads =
-            std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the threads of the console");
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()))
+            .expect("the threads of the console");
         let ids = threads.map(|thread| thread.expect("a thread").file_name());
-        let status = Command::new("renice").args(["-n", "19", "-p"]).args(ids).stdout(Stdio::null()).status();
+        let status = Command::new("renice")
+            .args(["-n", "19", "-p"])
+            .args(ids)
+            .stdout(Stdio::null())
+            .status();
         assert!(status.expect("renice").success());
     }
 
@@ -232,7 +288,9 @@ impl Console {
     /// `None` if the operating system does not report it.
     pub fn resident_kib(&self) -> Option<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))?;
         line.trim().trim_end_matches(" kB").parse().ok()
     }
 
@@ -262,13 +320,21 @@ impl Drop for Console {
         if std::thread::panicking() {
             let log = self.log();
             let lines: Vec<&str> = log.lines().collect();
-            eprintln!("the console's log ends:\n{}", lines[lines.len().saturating_sub(40)..].join("\n"));
+            eprintln!(
+                "the console's log ends:\n{}",
+                lines[lines.len().saturating_sub(40)..].join("\n")
+            );
         }
     }
 }
 
 pub fn serve_arguments(ensembles: &[&str], flags: &[&str]) -> Vec<String> {
-    let clusters = ensembles.iter().flat_map(|ensemble| ["--zookeeper", ensemble]);
-    let arguments = ["serve"].into_iter().chain(clusters).chain(flags.iter().copied());
+    let clusters = ensembles
+        .iter()
+        .flat_map(|ensemble| ["--zookeeper", ensemble]);
+    let arguments = ["serve"]
+        .into_iter()
+        .chain(clusters)
+        .chain(flags.iter().copied());
     arguments.map(str::to_owned).collect()
 }

@@ -41,7 +41,10 @@ struct Link {
 impl Ensemble {
     /// Options for a small server.
     pub fn options() -> Options {
-        Options { heap_mib: 128, ..zookeeper::options() }
+        Options {
+            heap_mib: 128,
+            ..zookeeper::options()
+        }
     }
 
     /// Waits until all servers serve.
@@ -62,9 +65,13 @@ impl Ensemble {
                 if topology.proxied && from != to {
                     for port in &mut ports {
                         let proxy =
-                            Proxy::start_between_servers(host(to), &format!("{}:{port}", host(to))).await;
+                            Proxy::start_between_servers(host(to), &format!("{}:{port}", host(to)))
+                                .await;
                         *port = proxy.port();
-                        links.push(Link { ends: [from, to], proxy });
+                        links.push(Link {
+                            ends: [from, to],
+                            proxy,
+                        });
                     }
                 }
 
@@ -85,7 +92,10 @@ impl Ensemble {
             }));
         }
 
-        Self { servers: join_all(starts).await, links }
+        Self {
+            servers: join_all(starts).await,
+            links,
+        }
     }
 
     /// The connect string with all servers.
@@ -97,14 +107,19 @@ impl Ensemble {
     /// The `Mode` in the reply to `srvr`, such as `follower` or `read-only`. `None` if the server does not serve.
     pub async fn mode(&self, index: usize) -> Option<String> {
         let reply = self.servers[index].four_letter_word("srvr").await.ok()?;
-        reply.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::to_owned)
+        reply
+            .lines()
+            .find_map(|line| line.strip_prefix("Mode: "))
+            .map(str::to_owned)
     }
 
     /// Waits until exactly one server leads, and returns its index. A paused server delays this by five seconds.
     pub async fn leader(&self) -> usize {
-        eventually("one server leads", ELECTION_TIMEOUT, async || match self.in_mode("leader").await[..] {
-            [leader] => Ok(leader),
-            ref leaders => Err(leaders.to_vec()),
+        eventually("one server leads", ELECTION_TIMEOUT, async || {
+            match self.in_mode("leader").await[..] {
+                [leader] => Ok(leader),
+                ref leaders => Err(leaders.to_vec()),
+            }
         })
         .await
     }
@@ -139,7 +154,10 @@ impl Ensemble {
     /// Votes may still pass, because a server calls back to the address in an election message. To isolate a server
     /// completely, for example to make it read-only, restart it afterwards.
     pub fn cut_off(&self, index: usize) {
-        assert!(!self.links.is_empty(), "only an ensemble with `Topology::proxied` can be cut");
+        assert!(
+            !self.links.is_empty(),
+            "only an ensemble with `Topology::proxied` can be cut"
+        );
         for link in self.links.iter().filter(|link| link.ends.contains(&index)) {
             link.proxy.stall();
         }
@@ -154,7 +172,9 @@ impl Ensemble {
 
     async fn in_mode(&self, mode: &str) -> Vec<usize> {
         let modes = join_all((0..SIZE).map(|index| self.mode(index))).await;
-        (0..SIZE).filter(|index| modes[*index].as_deref() == Some(mode)).collect()
+        (0..SIZE)
+            .filter(|index| modes[*index].as_deref() == Some(mode))
+            .collect()
     }
 }
 

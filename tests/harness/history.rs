@@ -15,8 +15,13 @@ pub const LOCK: &str = "/past/lock";
 pub async fn wait_for_recording(console: &Console) -> RecordedPeriod {
     eventually("the console records", TIMEOUT, async || {
         let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
-        let is_recording = period.since.is_some() && period.gaps.iter().all(|gap| gap.until.is_some());
-        if is_recording { Ok(period) } else { Err(period) }
+        let is_recording =
+            period.since.is_some() && period.gaps.iter().all(|gap| gap.until.is_some());
+        if is_recording {
+            Ok(period)
+        } else {
+            Err(period)
+        }
     })
     .await
 }
@@ -28,7 +33,9 @@ pub async fn lock_at(console: &Console, at: Timestamp) -> Lock {
 
 pub fn sessions(lock: &Lock) -> Vec<String> {
     let members = lock.holders.iter().chain(&lock.waiters);
-    members.filter_map(|member| Some(member.session?.to_string())).collect()
+    members
+        .filter_map(|member| Some(member.session?.to_string()))
+        .collect()
 }
 
 pub async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
@@ -38,7 +45,11 @@ pub async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
 pub async fn wait_for_gap(console: &Console, cause: &str) {
     eventually(&format!("a gap says `{cause}`"), TIMEOUT, async || {
         let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
-        if period.gaps.iter().any(|gap| gap.cause.contains(cause)) { Ok(()) } else { Err(period) }
+        if period.gaps.iter().any(|gap| gap.cause.contains(cause)) {
+            Ok(())
+        } else {
+            Err(period)
+        }
     })
     .await;
 }
@@ -55,6 +66,13 @@ pub async fn hold_lock(client: &Client) -> String {
 pub async fn block_lock(clients: &[Client; 2], lock: &str) {
     zookeeper::put(&clients[0], lock, b"").await;
     for (number, client) in clients.iter().enumerate() {
-        client.create(&format!("{lock}/{}", kazoo_contender(number)), b"", &EPHEMERAL).await.unwrap();
+        client
+            .create(
+                &format!("{lock}/{}", kazoo_contender(number)),
+                b"",
+                &EPHEMERAL,
+            )
+            .await
+            .unwrap();
     }
 }

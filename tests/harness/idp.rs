@@ -42,8 +42,11 @@ struct Keys {
 }
 
 /// Shared, because generating RSA keys takes seconds.
-static KEYS: LazyLock<Keys> =
-    LazyLock::new(|| Keys { rsa: rsa_key(), ed25519: ed25519_key(), wrong_rsa: rsa_key() });
+static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys {
+    rsa: rsa_key(),
+    ed25519: ed25519_key(),
+    wrong_rsa: rsa_key(),
+});
 
 #[derive(Debug, Clone)]
 struct Grant {
@@ -75,11 +78,15 @@ pub enum TokenSignature {
 impl AuthorizationRequest {
     pub fn parse(location: &str) -> Self {
         let url = reqwest::Url::parse(location).expect("a URL");
-        Self { parameters: url.query_pairs().into_owned().collect() }
+        Self {
+            parameters: url.query_pairs().into_owned().collect(),
+        }
     }
 
     pub fn get(&self, name: &str) -> &str {
-        self.parameters.get(name).unwrap_or_else(|| panic!("`{name}` is missing in {:?}", self.parameters))
+        self.parameters
+            .get(name)
+            .unwrap_or_else(|| panic!("`{name}` is missing in {:?}", self.parameters))
     }
 }
 
@@ -87,9 +94,14 @@ impl IdentityProvider {
     pub async fn start() -> Self {
         // Otherwise the console's first request could time out.
         LazyLock::force(&KEYS);
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
         let issuer = format!("http://{}", listener.local_addr().expect("its address"));
-        let idp = Self { issuer, inner: Arc::default() };
+        let idp = Self {
+            issuer,
+            inner: Arc::default(),
+        };
         let router = Router::new()
             .route("/.well-known/openid-configuration", get(discovery_document))
             .route("/keys", get(signing_keys))
@@ -101,7 +113,10 @@ impl IdentityProvider {
 
     /// The console's `[auth]` table, without roles. Writes the client secret into `folder`.
     pub fn console_config(&self, folder: &std::path::Path) -> String {
-        let (issuer, secret) = (&self.issuer, crate::write_private_file(folder, "secret", CLIENT_SECRET));
+        let (issuer, secret) = (
+            &self.issuer,
+            crate::write_private_file(folder, "secret", CLIENT_SECRET),
+        );
         format!(
             "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{issuer}'\nclient_id = '{CLIENT_ID}'\n\
              client_secret_file = {secret:?}\nredirect_url = 'http://127.0.0.1:9180/oidc/callback'\n"
@@ -127,7 +142,13 @@ impl IdentityProvider {
         let token = claims.map(|claims| self.sign(claims, method));
         let mut grants = self.inner.grants.lock();
         let code = format!("code-{}", grants.len());
-        grants.insert(code.clone(), Grant { challenge: request.get("code_challenge").to_owned(), token });
+        grants.insert(
+            code.clone(),
+            Grant {
+                challenge: request.get("code_challenge").to_owned(),
+                token,
+            },
+        );
         code
     }
 
@@ -146,23 +167,35 @@ impl IdentityProvider {
 
     pub fn sign(&self, claims: &Value, method: TokenSignature) -> String {
         let (alg, kid) = match method {
-            TokenSignature::Rsa | TokenSignature::WrongKey | TokenSignature::Tampered => ("RS256", "rsa"),
+            TokenSignature::Rsa | TokenSignature::WrongKey | TokenSignature::Tampered => {
+                ("RS256", "rsa")
+            }
             TokenSignature::Ed25519 => ("EdDSA", "ed25519"),
             TokenSignature::UnknownKeyId => ("RS256", "unknown"),
-            TokenSignature::HmacWithPublicKey | TokenSignature::HmacWithClientSecret => ("HS256", "rsa"),
+            TokenSignature::HmacWithPublicKey | TokenSignature::HmacWithClientSecret => {
+                ("HS256", "rsa")
+            }
             TokenSignature::Unsigned => ("none", "rsa"),
         };
         let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-        let header = json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
+        let header =
+            json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
         let text = format!("{}.{}", encode(&header), encode(claims));
         let rsa = |pair: &RsaKeyPair| {
             let mut signature = vec![0; pair.public().modulus_len()];
-            pair.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature)
-                .expect("a signature");
+            pair.sign(
+                &RSA_PKCS1_SHA256,
+                &SystemRandom::new(),
+                text.as_bytes(),
+                &mut signature,
+            )
+            .expect("a signature");
             signature
         };
         let hs256 = |key: &[u8]| {
-            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes()).as_ref().to_vec()
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
+                .as_ref()
+                .to_vec()
         };
         let signature = match method {
             TokenSignature::Rsa | TokenSignature::Tampered => rsa(&KEYS.rsa),
@@ -221,19 +254,28 @@ async fn token(
     State(idp): State<IdentityProvider>,
     Form(form): Form<HashMap<String, String>>,
 ) -> (StatusCode, Json<Value>) {
-    let refused = (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"})));
+    let refused = (
+        StatusCode::BAD_REQUEST,
+        Json(json!({"error": "invalid_grant"})),
+    );
     let grant = form.get("code").and_then(|code| {
         let mut grants = idp.inner.grants.lock();
         let grant = grants.get(code).cloned();
         // Keep the code, so that its name is not used again.
-        grants.entry(code.clone()).and_modify(|grant| grant.challenge = "used".to_owned());
+        grants
+            .entry(code.clone())
+            .and_modify(|grant| grant.challenge = "used".to_owned());
         grant
     });
-    let verifier = form.get("code_verifier").map(String::as_str).unwrap_or_default();
+    let verifier = form
+        .get("code_verifier")
+        .map(String::as_str)
+        .unwrap_or_default();
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(verifier));
     match grant {
         Some(grant) if grant.challenge == challenge => {
-            let mut response = json!({"access_token": "access", "token_type": "Bearer", "expires_in": 300});
+            let mut response =
+                json!({"access_token": "access", "token_type": "Bearer", "expires_in": 300});
             if let Some(token) = grant.token {
                 response["id_token"] = json!(token);
             }

@@ -25,8 +25,11 @@ pub struct Kdc {
 impl Kdc {
     /// Waits until it listens.
     pub async fn start() -> Self {
-        let mut kdc =
-            Self { child: None, port: unused_port(), folder: tempfile::tempdir().expect("a directory") };
+        let mut kdc = Self {
+            child: None,
+            port: unused_port(),
+            folder: tempfile::tempdir().expect("a directory"),
+        };
         let (address, modules) = (kdc.address(), installed("debian/kdb"));
         let config = format!(
             "[libdefaults]\ndefault_realm = {REALM}\n\
@@ -36,12 +39,17 @@ impl Kdc {
             modules.display()
         );
         write_private_file(kdc.folder.path(), "krb5.conf", &config);
-        run(kdc.command("kdb5_util").args(["create", "-s", "-P", "master"]));
+        run(kdc
+            .command("kdb5_util")
+            .args(["create", "-s", "-P", "master"]));
 
         let mut command = kdc.command("krb5kdc");
         let child = Child::spawn_in(command.arg("-n").stderr(Stdio::null()), kdc.folder.path());
         kdc.child = Some(child.expect("the KDC starts"));
-        eventually("the KDC listens", TIMEOUT, async || TcpStream::connect(&address).await).await;
+        eventually("the KDC listens", TIMEOUT, async || {
+            TcpStream::connect(&address).await
+        })
+        .await;
         kdc
     }
 
@@ -57,7 +65,9 @@ impl Kdc {
 
     /// Runs a command of `kadmin`.
     pub fn admin(&self, command_line: &str) {
-        run(self.command("kadmin.local").args(command_line.split_whitespace()));
+        run(self
+            .command("kadmin.local")
+            .args(command_line.split_whitespace()));
     }
 
     /// Adds a principal that needs pre-authentication, and returns its keytab.
@@ -68,7 +78,10 @@ impl Kdc {
 
     /// Gives a principal new keys, adds them to its keytab and returns that. `flags` are those of `ktadd`.
     pub fn export(&self, name: &str, flags: &str) -> PathBuf {
-        let keytab = self.folder.path().join(format!("{}.keytab", name.replace('/', "-")));
+        let keytab = self
+            .folder
+            .path()
+            .join(format!("{}.keytab", name.replace('/', "-")));
         self.admin(&format!("ktadd -k {} {flags} {name}", keytab.display()));
         keytab
     }
@@ -92,12 +105,18 @@ impl Kdc {
             "enforce.auth.enabled=true",
             "enforce.auth.schemes=sasl,digest",
         ];
-        Options { java, extra: extra.map(str::to_owned).into(), ..zookeeper::version("3.9.5") }
+        Options {
+            java,
+            extra: extra.map(str::to_owned).into(),
+            ..zookeeper::version("3.9.5")
+        }
     }
 
     fn command(&self, program: &str) -> Command {
         let mut command = crate::command(require_program(program));
-        command.env("KRB5_CONFIG", self.config_file()).env("KRB5_KDC_PROFILE", self.config_file());
+        command
+            .env("KRB5_CONFIG", self.config_file())
+            .env("KRB5_KDC_PROFILE", self.config_file());
         command.current_dir(self.folder.path()).stdin(Stdio::null());
         command
     }

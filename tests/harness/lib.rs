@@ -44,12 +44,15 @@ pub use peers::{ObjectState, Peer};
 pub use wait::{TIMEOUT, eventually};
 
 /// Shared, because each new client loads the certificates of the system.
-pub static HTTP: LazyLock<reqwest::Client> = LazyLock::new(|| http_builder().build().expect("a client"));
+pub static HTTP: LazyLock<reqwest::Client> =
+    LazyLock::new(|| http_builder().build().expect("a client"));
 
 /// The client follows no redirects. It keeps no connections, because they end with the test that opened them.
 pub fn http_builder() -> reqwest::ClientBuilder {
     install_tls_provider();
-    let builder = reqwest::Client::builder().timeout(Duration::from_secs(30)).pool_max_idle_per_host(0);
+    let builder = reqwest::Client::builder()
+        .timeout(Duration::from_secs(30))
+        .pool_max_idle_per_host(0);
     builder.redirect(reqwest::redirect::Policy::none())
 }
 
@@ -62,7 +65,9 @@ pub fn print_line(line: &str) {
 /// A command without the variables that configure the tests. The console would refuse them as unknown.
 pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
     let mut command = std::process::Command::new(program);
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ZOOSCOPE_")) {
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ZOOSCOPE_"))
+    {
         command.env_remove(name);
     }
     command
@@ -71,8 +76,14 @@ pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
 /// Runs a program, prints its output, and fails the test if the program fails.
 #[track_caller]
 pub fn run(command: &mut std::process::Command) {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    println!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert!(output.status.success(), "{command:?}");
 }
 

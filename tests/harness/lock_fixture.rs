@@ -29,7 +29,10 @@ impl LockFixture {
         let start = async || {
             let fixture = Fixture::start().await;
             let peer = peer(&fixture.zookeeper.connect()).await;
-            Self { base: fixture, peer }
+            Self {
+                base: fixture,
+                peer,
+            }
         };
         shared.get_or_init(start).await
     }
@@ -39,76 +42,120 @@ impl LockFixture {
     }
 
     /// Creates one object and session for each kind, named `PATH#0`, `PATH#1`, …
-    pub async fn create_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
+    pub async fn create_contenders(
+        &self,
+        path: &str,
+        kinds: &[&str],
+        options: Value,
+    ) -> Vec<String> {
         let mut names = Vec::new();
         for (number, kind) in kinds.iter().enumerate() {
             let name = format!("{path}#{number}");
-            self.peer.create_client(&name, kind, path, options.clone()).await;
+            self.peer
+                .create_client(&name, kind, path, options.clone())
+                .await;
             names.push(name);
         }
         names
     }
 
     /// Acquires in this order. The first contender holds.
-    pub async fn queue_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
+    pub async fn queue_contenders(
+        &self,
+        path: &str,
+        kinds: &[&str],
+        options: Value,
+    ) -> Vec<String> {
         let names = self.create_contenders(path, kinds, options).await;
         let objects: Vec<&str> = names.iter().map(String::as_str).collect();
-        self.peer.queue_up(&self.base.client().await, path, &objects).await;
+        self.peer
+            .queue_up(&self.base.client().await, path, &objects)
+            .await;
         names
     }
 
     /// The lock, once holders, waiters and watches match what the library and the server report.
     pub async fn verified_lock(&self, path: &str) -> Lock {
-        eventually(&format!("the watches at {path} match"), TIMEOUT, async || {
-            let lock = matching_lock(self.console(), &self.peer, path).await;
-            let watches = self.watches().await;
-            let expected: BTreeMap<_, _> =
-                lock.waiters.iter().filter_map(|waiter| expected_watch(path, waiter)).collect();
-            let actual: BTreeMap<_, _> = expected
-                .keys()
-                .map(|session: &String| {
-                    let watched = watches.iter().filter(|(watched, sessions)| {
-                        watched.starts_with(path) && sessions.contains(session)
-                    });
-                    (session.clone(), watched.map(|(watched, _)| watched.clone()).collect())
-                })
-                .collect();
-            if expected == actual {
-                Ok(lock)
-            } else {
-                Err(format!("expected {expected:?}, found {actual:?}"))
-            }
-        })
+        eventually(
+            &format!("the watches at {path} match"),
+            TIMEOUT,
+            async || {
+                let lock = matching_lock(self.console(), &self.peer, path).await;
+                let watches = self.watches().await;
+                let expected: BTreeMap<_, _> = lock
+                    .waiters
+                    .iter()
+                    .filter_map(|waiter| expected_watch(path, waiter))
+                    .collect();
+                let actual: BTreeMap<_, _> = expected
+                    .keys()
+                    .map(|session: &String| {
+                        let watched = watches.iter().filter(|(watched, sessions)| {
+                            watched.starts_with(path) && sessions.contains(session)
+                        });
+                        (
+                            session.clone(),
+                            watched.map(|(watched, _)| watched.clone()).collect(),
+                        )
+                    })
+                    .collect();
+                if expected == actual {
+                    Ok(lock)
+                } else {
+                    Err(format!("expected {expected:?}, found {actual:?}"))
+                }
+            },
+        )
         .await
     }
 
     /// Waits until the lock has these holders and waiters, in this order.
     pub async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> Lock {
-        let matches =
-            |lock: &Lock| identities(&lock.holders) == holders && identities(&lock.waiters) == waiters;
+        let matches = |lock: &Lock| {
+            identities(&lock.holders) == holders && identities(&lock.waiters) == waiters
+        };
         self.console().wait_for_lock(path, matches).await
     }
 
-    pub async fn wait_for_depth(&self, path: &str, depth: u32, in_flight: Option<u32>) -> QueueBody {
-        eventually(&format!("{path} has {depth} items"), TIMEOUT, async || {
-            match self.console().queue(path).await {
-                Some(body) if (body.queue.depth, body.queue.in_flight) == (depth, in_flight) => Ok(body),
+    pub async fn wait_for_depth(
+        &self,
+        path: &str,
+        depth: u32,
+        in_flight: Option<u32>,
+    ) -> QueueBody {
+        eventually(
+            &format!("{path} has {depth} items"),
+            TIMEOUT,
+            async || match self.console().queue(path).await {
+                Some(body) if (body.queue.depth, body.queue.in_flight) == (depth, in_flight) => {
+                    Ok(body)
+                }
                 other => Err(other.map(|body| (body.queue.depth, body.queue.in_flight))),
-            }
-        })
+            },
+        )
         .await
     }
 
     /// In the order that the console shows.
     pub async fn item_texts(&self, path: &str) -> Vec<String> {
         let items = self.console().items(path).await;
-        items.iter().map(|item| item.preview.text().unwrap_or_default().to_owned()).collect()
+        items
+            .iter()
+            .map(|item| item.preview.text().unwrap_or_default().to_owned())
+            .collect()
     }
 
     pub async fn take_items(&self, queue: &str, count: usize) -> Vec<String> {
         let mut taken = Vec::new();
         for _ in 0..count {
-            taken.push(self.peer.take(queue).await.as_str().unwrap_or("nothing").to_owned());
+            taken.push(
+                self.peer
+                    .take(queue)
+                    .await
+                    .as_str()
+                    .unwrap_or("nothing")
+                    .to_owned(),
+            );
         }
         taken
     }
@@ -116,39 +163,62 @@ impl LockFixture {
     /// A barrier is one znode that clients watch. It has no holder, so it is not a lock.
     pub async fn verify_barrier(&self, path: &str, kind: &str) {
         let names = self.create_contenders(path, &[kind; 2], json!({})).await;
-        self.peer.command(json!({"do": "close", "object": names[0]})).await;
+        self.peer
+            .command(json!({"do": "close", "object": names[0]}))
+            .await;
         self.peer.start_acquiring(&names[1]).await;
         let waiting = self.session_of(&names[1]).await;
         eventually("the library watches the barrier", TIMEOUT, async || {
             let watches = self.watches().await;
-            watches.get(path).is_some_and(|sessions| sessions.contains(&waiting)).then_some(()).ok_or(watches)
+            watches
+                .get(path)
+                .is_some_and(|sessions| sessions.contains(&waiting))
+                .then_some(())
+                .ok_or(watches)
         })
         .await;
         self.assert_not_recognised(path).await;
-        self.peer.command(json!({"do": "open", "object": names[0]})).await;
+        self.peer
+            .command(json!({"do": "open", "object": names[0]}))
+            .await;
         self.peer.wait_for_state(&names[1], ObjectState::Idle).await;
     }
 
     /// Three clients enter a double barrier and leave it again.
     pub async fn verify_double_barrier(&self, path: &str, library: &str, kind: &str) {
         let peer = &self.peer;
-        let names = self.create_contenders(path, &[kind; 3], json!({"members": 3})).await;
+        let names = self
+            .create_contenders(path, &[kind; 3], json!({"members": 3}))
+            .await;
         for (index, name) in names[..2].iter().enumerate() {
             peer.start_acquiring(name).await;
             zookeeper::wait_for_children(&self.base.client().await, path, index + 1).await;
         }
         let lock = self.verified_lock(path).await;
-        assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 0, 2));
-        assert!(lock.recipe.0.contains(&format!("{library}.{kind}")), "{}", lock.recipe);
+        assert_eq!(
+            (lock.kind, lock.held_by, lock.blocked),
+            (LockKind::Barrier, 0, 2)
+        );
+        assert!(
+            lock.recipe.0.contains(&format!("{library}.{kind}")),
+            "{}",
+            lock.recipe
+        );
         for waiter in &lock.waiters {
-            assert_eq!(waiter.waits_for.as_ref().unwrap().as_str(), format!("{path}/ready"));
+            assert_eq!(
+                waiter.waits_for.as_ref().unwrap().as_str(),
+                format!("{path}/ready")
+            );
         }
         peer.start_acquiring(&names[2]).await;
         for name in &names {
             peer.wait_for_state(name, ObjectState::Holding).await;
         }
         let lock = self.verified_lock(path).await;
-        assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 3, 0));
+        assert_eq!(
+            (lock.kind, lock.held_by, lock.blocked),
+            (LockKind::Barrier, 3, 0)
+        );
         for name in &names {
             peer.release(name).await.unwrap();
         }
@@ -161,21 +231,45 @@ impl LockFixture {
     /// Waits until the mirror contains the znode, and checks that it is neither a lock nor a queue.
     pub async fn assert_not_recognised(&self, path: &str) {
         self.console().wait_for_znode(path).await;
-        assert_eq!(self.console().lock(path).await.map(|body| body.lock.recipe), None, "{path}");
-        assert_eq!(self.console().queue(path).await.map(|body| body.queue.recipe), None, "{path}");
+        assert_eq!(
+            self.console().lock(path).await.map(|body| body.lock.recipe),
+            None,
+            "{path}"
+        );
+        assert_eq!(
+            self.console()
+                .queue(path)
+                .await
+                .map(|body| body.queue.recipe),
+            None,
+            "{path}"
+        );
     }
 
     pub async fn library_state(&self, object: &str) -> Value {
-        self.peer.command(json!({"do": "describe", "object": object})).await
+        self.peer
+            .command(json!({"do": "describe", "object": object}))
+            .await
     }
 
     pub async fn session_of(&self, object: &str) -> String {
-        self.peer.report().await.get(object).expect("an object in the report").session.clone()
+        self.peer
+            .report()
+            .await
+            .get(object)
+            .expect("an object in the report")
+            .session
+            .clone()
     }
 
     /// The sessions that watch each path, according to the server. It does not report watches on children.
     pub async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
-        let reply = self.base.zookeeper.four_letter_word("wchp").await.expect("the server answers");
+        let reply = self
+            .base
+            .zookeeper
+            .four_letter_word("wchp")
+            .await
+            .expect("the server answers");
 
         // Each path is followed by its sessions, indented.
         let mut watches: Vec<(String, BTreeSet<String>)> = Vec::new();
@@ -190,7 +284,10 @@ impl LockFixture {
 
     /// Releases a lock, and waits until others hold it.
     pub async fn hand_over(&self, from: &str, to: &[&str]) {
-        self.peer.release(from).await.expect("the library releases the lock");
+        self.peer
+            .release(from)
+            .await
+            .expect("the library releases the lock");
         for object in to {
             self.peer.wait_for_state(object, ObjectState::Holding).await;
         }
@@ -200,7 +297,12 @@ impl LockFixture {
     pub async fn force_release(&self, path: &str, holder: usize) -> Plan {
         let lock = matching_lock(self.console(), &self.peer, path).await;
         let member = lock.holders[holder].clone();
-        self.assert_planned_effects(&[path], &release_action(&member), &[member.session.unwrap()]).await
+        self.assert_planned_effects(
+            &[path],
+            &release_action(&member),
+            &[member.session.unwrap()],
+        )
+        .await
     }
 
     /// Evicts the session of an object.
@@ -208,8 +310,10 @@ impl LockFixture {
         for path in paths {
             matching_lock(self.console(), &self.peer, path).await;
         }
-        let session: SessionId = serde_json::from_value(json!(self.session_of(object).await)).unwrap();
-        self.assert_planned_effects(paths, &Action::Evict(SessionTarget { session }), &[session]).await
+        let session: SessionId =
+            serde_json::from_value(json!(self.session_of(object).await)).unwrap();
+        self.assert_planned_effects(paths, &Action::Evict(SessionTarget { session }), &[session])
+            .await
     }
 
     async fn assert_planned_effects(
@@ -222,39 +326,91 @@ impl LockFixture {
         let (plan, _) = self.console().execute_action(action).await;
         // The reply waits until the mirror shows the outcome.
         for path in paths {
-            for holder in self.console().lock(path).await.into_iter().flat_map(|body| body.lock.holders) {
-                assert!(plan.deleted_znodes().all(|znode| znode.czxid != holder.czxid), "{path}");
+            for holder in self
+                .console()
+                .lock(path)
+                .await
+                .into_iter()
+                .flat_map(|body| body.lock.holders)
+            {
+                assert!(
+                    plan.deleted_znodes()
+                        .all(|znode| znode.czxid != holder.czxid),
+                    "{path}"
+                );
             }
         }
-        let predicted = plan.effects.iter().filter(|clause| clause.code == "next_holder");
-        let predicted: BTreeSet<String> = predicted.map(|clause| session_in(&clause.sentence)).collect();
-        let acquired = eventually(&format!("{predicted:?} acquire at {paths:?}"), TIMEOUT, async || {
-            let states = self.object_states(paths).await;
-            let new_holder = |(object, (session, state)): (&String, &(String, ObjectState))| {
-                let held = before.get(object).is_some_and(|(_, state)| *state == ObjectState::Holding);
-                (*state == ObjectState::Holding && !held).then(|| session.clone())
-            };
-            let acquired: BTreeSet<String> = states.iter().filter_map(new_holder).collect();
-            if predicted.is_subset(&acquired) { Ok(acquired) } else { Err(states) }
-        })
+        let predicted = plan
+            .effects
+            .iter()
+            .filter(|clause| clause.code == "next_holder");
+        let predicted: BTreeSet<String> = predicted
+            .map(|clause| session_in(&clause.sentence))
+            .collect();
+        let acquired = eventually(
+            &format!("{predicted:?} acquire at {paths:?}"),
+            TIMEOUT,
+            async || {
+                let states = self.object_states(paths).await;
+                let new_holder = |(object, (session, state)): (&String, &(String, ObjectState))| {
+                    let held = before
+                        .get(object)
+                        .is_some_and(|(_, state)| *state == ObjectState::Holding);
+                    (*state == ObjectState::Holding && !held).then(|| session.clone())
+                };
+                let acquired: BTreeSet<String> = states.iter().filter_map(new_holder).collect();
+                if predicted.is_subset(&acquired) {
+                    Ok(acquired)
+                } else {
+                    Err(states)
+                }
+            },
+        )
         .await;
-        assert_eq!(acquired, predicted, "{paths:?}: exactly the predicted clients acquire");
+        assert_eq!(
+            acquired, predicted,
+            "{paths:?}: exactly the predicted clients acquire"
+        );
         eventually("the mirror shows the new holders", TIMEOUT, async || {
             let mut shown = BTreeSet::new();
             for path in paths {
-                let holders = self.console().lock(path).await.into_iter().flat_map(|body| body.lock.holders);
+                let holders = self
+                    .console()
+                    .lock(path)
+                    .await
+                    .into_iter()
+                    .flat_map(|body| body.lock.holders);
                 shown.extend(holders.filter_map(|holder| Some(holder.session?.to_string())));
             }
-            if predicted.is_subset(&shown) { Ok(()) } else { Err(shown) }
+            if predicted.is_subset(&shown) {
+                Ok(())
+            } else {
+                Err(shown)
+            }
         })
         .await;
         // The old holder is not notified.
-        assert!(clause_codes(&plan).contains(&"old_holder_not_told"), "{:?}", plan.warnings);
+        assert!(
+            clause_codes(&plan).contains(&"old_holder_not_told"),
+            "{:?}",
+            plan.warnings
+        );
         let report = self.peer.report().await;
-        let old = old_holders.iter().map(ToString::to_string).collect::<Vec<_>>();
-        for object in report.0.values().filter(|object| paths.contains(&object.path.as_str())) {
+        let old = old_holders
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>();
+        for object in report
+            .0
+            .values()
+            .filter(|object| paths.contains(&object.path.as_str()))
+        {
             if old.contains(&object.session) {
-                assert_eq!((object.state, object.holds), (ObjectState::Holding, Some(true)), "{object:?}");
+                assert_eq!(
+                    (object.state, object.holds),
+                    (ObjectState::Holding, Some(true)),
+                    "{object:?}"
+                );
             }
         }
         plan
@@ -263,27 +419,44 @@ impl LockFixture {
     /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.
     pub async fn release_lost_lock(&self, path: &str, object: &str) {
         let before = holder_paths(self, path).await;
-        self.peer.release(object).await.unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
+        self.peer
+            .release(object)
+            .await
+            .unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
         let lock = matching_lock(self.console(), &self.peer, path).await;
-        assert_eq!(holder_paths(self, path).await, before, "{path}: the new holder keeps the lock");
+        assert_eq!(
+            holder_paths(self, path).await,
+            before,
+            "{path}: the new holder keeps the lock"
+        );
         assert!(!lock.holders.is_empty() || before.is_empty());
     }
 
     async fn object_states(&self, paths: &[&str]) -> BTreeMap<String, (String, ObjectState)> {
         let report = self.peer.report().await;
-        let objects = report.0.into_iter().filter(|(_, object)| paths.contains(&object.path.as_str()));
-        objects.map(|(name, object)| (name, (object.session, object.state))).collect()
+        let objects = report
+            .0
+            .into_iter()
+            .filter(|(_, object)| paths.contains(&object.path.as_str()));
+        objects
+            .map(|(name, object)| (name, (object.session, object.state)))
+            .collect()
     }
 
     /// Releases the holder twice by force, then uses the lock normally.
     pub async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
         let names = self.queue_contenders(path, &[kind; 3], json!({})).await;
         let plan = self.force_release(path, 0).await;
-        let expected = "old_holder_not_told no_undo next_holder still_waiting old_release session_lives";
+        let expected =
+            "old_holder_not_told no_undo next_holder still_waiting old_release session_lives";
         assert_eq!(clause_codes(&plan).join(" "), expected);
         self.release_lost_lock(path, &names[0]).await;
         let plan = self.force_release(path, 0).await;
-        assert!(plan.effects[0].sentence.contains(&self.session_of(&names[2]).await));
+        assert!(
+            plan.effects[0]
+                .sentence
+                .contains(&self.session_of(&names[2]).await)
+        );
         self.release_lost_lock(path, &names[1]).await;
         self.peer.release(&names[2]).await.unwrap();
         for name in &names {
@@ -295,7 +468,9 @@ impl LockFixture {
     /// A writer acquires after the last reader before it. Readers behind a writer acquire together.
     pub async fn force_release_readers_and_writers(&self) {
         let path = "/freed/readers";
-        let names = self.queue_contenders(path, &["ReadLock", "ReadLock", "WriteLock"], json!({})).await;
+        let names = self
+            .queue_contenders(path, &["ReadLock", "ReadLock", "WriteLock"], json!({}))
+            .await;
         let first = self.force_release(path, 0).await;
         assert!(clause_codes(&first).contains(&"next_still_waits"));
         // The client still reports that it holds the lock, but its znode is gone.
@@ -310,7 +485,10 @@ impl LockFixture {
         let names = self.queue_contenders(path, &kinds, json!({})).await;
         let plan = self.force_release(path, 0).await;
         assert_eq!(
-            clause_codes(&plan).iter().filter(|code| **code == "next_holder").count(),
+            clause_codes(&plan)
+                .iter()
+                .filter(|code| **code == "next_holder")
+                .count(),
             2,
             "both readers"
         );
@@ -318,7 +496,9 @@ impl LockFixture {
         for name in &names[1..3] {
             self.peer.release(name).await.unwrap();
         }
-        self.peer.wait_for_state(&names[3], ObjectState::Holding).await;
+        self.peer
+            .wait_for_state(&names[3], ObjectState::Holding)
+            .await;
         self.peer.release(&names[3]).await.unwrap();
     }
 }
@@ -329,11 +509,20 @@ fn expected_watch(path: &str, waiter: &Member) -> Option<(String, BTreeSet<Strin
     let session = waiter.session?.to_string();
     let watched = waiter.waits_for.as_ref().map(|watched| watched.to_string());
     let children = |watched: &String| watched == path || *watched == format!("{path}/leases");
-    Some((session, watched.filter(|watched| !children(watched)).into_iter().collect()))
+    Some((
+        session,
+        watched
+            .filter(|watched| !children(watched))
+            .into_iter()
+            .collect(),
+    ))
 }
 
 pub fn identities(members: &[Member]) -> Vec<&str> {
-    members.iter().map(|member| member.identity.as_deref().unwrap_or("nobody")).collect()
+    members
+        .iter()
+        .map(|member| member.identity.as_deref().unwrap_or("nobody"))
+        .collect()
 }
 
 /// Holders first.
@@ -343,31 +532,55 @@ pub fn contender_names(lock: &Lock) -> Vec<&str> {
 
 /// Holders first.
 pub fn contender_paths(lock: &Lock) -> Vec<&str> {
-    lock.holders.iter().chain(&lock.waiters).map(|member| member.path.as_str()).collect()
+    lock.holders
+        .iter()
+        .chain(&lock.waiters)
+        .map(|member| member.path.as_str())
+        .collect()
 }
 
 pub fn strings(reply: &Value) -> Vec<&str> {
-    reply.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text")).collect()
+    reply
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|text| text.as_str().expect("a text"))
+        .collect()
 }
 
 pub fn assert_states(members: &[Member], state: MemberState) {
-    assert!(members.iter().all(|member| member.state == state), "{members:?}");
+    assert!(
+        members.iter().all(|member| member.state == state),
+        "{members:?}"
+    );
 }
 
 /// Waits until the console shows the holders and waiters that the library reports.
 pub async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> Lock {
-    eventually(&format!("{path} matches {}", peer.library), TIMEOUT, async || {
-        let report = peer.report().await;
-        let lock = console.lock(path).await.ok_or("no lock")?.lock;
-        let shown = (session_ids(&lock.holders), session_ids(&lock.waiters));
-        let reported = (report.holders(path), report.waiters(path));
-        if shown == reported { Ok(lock) } else { Err(format!("shown {shown:?}, reported {reported:?}")) }
-    })
+    eventually(
+        &format!("{path} matches {}", peer.library),
+        TIMEOUT,
+        async || {
+            let report = peer.report().await;
+            let lock = console.lock(path).await.ok_or("no lock")?.lock;
+            let shown = (session_ids(&lock.holders), session_ids(&lock.waiters));
+            let reported = (report.holders(path), report.waiters(path));
+            if shown == reported {
+                Ok(lock)
+            } else {
+                Err(format!("shown {shown:?}, reported {reported:?}"))
+            }
+        },
+    )
     .await
 }
 
 fn session_ids(members: &[Member]) -> BTreeSet<String> {
-    members.iter().filter_map(|member| member.session).map(|session| session.to_string()).collect()
+    members
+        .iter()
+        .filter_map(|member| member.session)
+        .map(|session| session.to_string())
+        .collect()
 }
 
 pub fn release_action(holder: &Member) -> Action {
@@ -376,7 +589,11 @@ pub fn release_action(holder: &Member) -> Action {
 
 /// Warnings first, then effects.
 pub fn clause_codes(plan: &Plan) -> Vec<&str> {
-    plan.warnings.iter().chain(&plan.effects).map(|clause| clause.code.as_str()).collect()
+    plan.warnings
+        .iter()
+        .chain(&plan.effects)
+        .map(|clause| clause.code.as_str())
+        .collect()
 }
 
 async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
@@ -386,13 +603,20 @@ async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
 }
 
 fn session_in(sentence: &str) -> String {
-    let start = sentence.find("0x").unwrap_or_else(|| panic!("no session in {sentence}"));
+    let start = sentence
+        .find("0x")
+        .unwrap_or_else(|| panic!("no session in {sentence}"));
     sentence[start..start + 18].to_owned()
 }
 
 pub async fn wait_for_cure(fixture: &LockFixture, path: &str, limit: Duration) -> Remedy {
     eventually(&format!("a cure of {path} is offered"), limit, async || {
-        let cures = fixture.console().lock(path).await.and_then(|lock| lock.cures).unwrap_or_default();
+        let cures = fixture
+            .console()
+            .lock(path)
+            .await
+            .and_then(|lock| lock.cures)
+            .unwrap_or_default();
         cures.into_iter().next().ok_or(())
     })
     .await

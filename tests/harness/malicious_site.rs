@@ -17,9 +17,15 @@ pub struct MaliciousSite {
 
 impl MaliciousSite {
     pub async fn start(page: &str) -> Self {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
         let port = listener.local_addr().expect("its address").port();
-        let site = Self { port, page: page.to_owned(), requests: Arc::default() };
+        let site = Self {
+            port,
+            page: page.to_owned(),
+            requests: Arc::default(),
+        };
         let router = Router::new().fallback(serve_page).with_state(site.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         site
@@ -36,7 +42,12 @@ impl MaliciousSite {
 }
 
 async fn serve_page(State(site): State<MaliciousSite>, request: Request) -> Html<String> {
-    let line = format!("{} {} {:?}", request.method(), request.uri(), request.headers());
+    let line = format!(
+        "{} {} {:?}",
+        request.method(),
+        request.uri(),
+        request.headers()
+    );
     site.requests.lock().push(line);
     Html(site.page)
 }

@@ -37,7 +37,9 @@ use zooscope_demo::child::Child;
 use zooscope_demo::{ClientLog, workload};
 
 use crate::TIMEOUT;
-use crate::requirements::{MissingRequirement, find_program, package_file, python_packages, require};
+use crate::requirements::{
+    MissingRequirement, find_program, package_file, python_packages, require,
+};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -61,8 +63,11 @@ struct Input {
 }
 
 pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> {
-    let python =
-        find_program("ZOOSCOPE_PEERS_PYTHON", &["python3", "python"], "install Python 3.9 or newer")?;
+    let python = find_program(
+        "ZOOSCOPE_PEERS_PYTHON",
+        &["python3", "python"],
+        "install Python 3.9 or newer",
+    )?;
     let mut command = Command::new(&python);
     command.env("PYTHONPATH", python_packages());
     command.args(["-B", "-u"]).arg(package_file(name));
@@ -71,14 +76,16 @@ pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> 
 
 /// Options for the clients of the demo, with the kazoo of the tests.
 pub fn workload_options(connect: &str, log: ClientLog) -> workload::Options {
-    workload::Options { python_path: Some(python_packages()), ..workload::Options::new(connect, log) }
+    workload::Options {
+        python_path: Some(python_packages()),
+        ..workload::Options::new(connect, log)
+    }
 }
 
 impl Peer {
     /// Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
     pub async fn kazoo(connect: &str) -> Self {
-        const HINT: &str =
-            "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
+        const HINT: &str = "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
         let mut command = require(python_command("peers/kazoo_peer.py"));
         command.arg(connect);
         require(Self::start("kazoo", command, HINT).await)
@@ -91,18 +98,30 @@ impl Peer {
         require(Self::start("curator", command, curator::INSTALL_HINT).await)
     }
 
-    async fn start(library: &'static str, mut command: Command, hint: &str) -> Result<Self, String> {
+    async fn start(
+        library: &'static str,
+        mut command: Command,
+        hint: &str,
+    ) -> Result<Self, String> {
         let log = tempfile::NamedTempFile::new().expect("a log file");
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.reopen().expect("a log file"));
-        let mut child = Child::spawn(&mut command).map_err(|error| format!("{library}: {error}; {hint}"))?;
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log.reopen().expect("a log file"));
+        let mut child =
+            Child::spawn(&mut command).map_err(|error| format!("{library}: {error}; {hint}"))?;
         let pipe = child.process().stdin.take().expect("a pipe");
         let output = child.process().stdout.take().expect("a pipe");
         let pending = PendingReplies::default();
         let waiting = pending.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                let Ok(reply) = serde_json::from_str::<Value>(&line) else { continue };
-                let Some(id) = reply.get("id").and_then(Value::as_u64) else { continue };
+                let Ok(reply) = serde_json::from_str::<Value>(&line) else {
+                    continue;
+                };
+                let Some(id) = reply.get("id").and_then(Value::as_u64) else {
+                    continue;
+                };
                 let sender = waiting.lock().remove(&id);
                 if let Some(sender) = sender {
                     let _ = sender.send(reply);
@@ -111,10 +130,18 @@ impl Peer {
             // The process has ended: dropping the senders wakes all waiting tasks.
             waiting.lock().clear();
         });
-        let peer = Self { child, input: Mutex::new(Input { pipe, last_id: 0 }), pending, library };
+        let peer = Self {
+            child,
+            input: Mutex::new(Input { pipe, last_id: 0 }),
+            pending,
+            library,
+        };
         if let Err(error) = peer.try_command(json!({"do": "hello"})).await {
             let log = std::fs::read_to_string(log).unwrap_or_default();
-            return Err(format!("{library}: {error} ({}); {hint}", log.trim().lines().last().unwrap_or("")));
+            return Err(format!(
+                "{library}: {error} ({}); {hint}",
+                log.trim().lines().last().unwrap_or("")
+            ));
         }
         Ok(peer)
     }
@@ -141,7 +168,9 @@ impl Peer {
 
     pub async fn command(&self, command: Value) -> Value {
         let text = command.to_string();
-        self.try_command(command).await.unwrap_or_else(|error| panic!("{} {text}: {error}", self.library))
+        self.try_command(command)
+            .await
+            .unwrap_or_else(|error| panic!("{} {text}: {error}", self.library))
     }
 
     /// Opens a session and returns its id, in the console's format.
@@ -151,12 +180,19 @@ impl Peer {
     }
 
     pub async fn create(&self, client: &str, object: &str, kind: &str, path: &str, options: Value) {
-        let command = json!({"do": "create", "client": client, "object": object, "kind": kind, "path": path});
+        let command =
+            json!({"do": "create", "client": client, "object": object, "kind": kind, "path": path});
         self.command(with_options(command, options)).await;
     }
 
     /// Opens a session and creates one object, both with this name. Returns the session id.
-    pub async fn create_client(&self, name: &str, kind: &str, path: &str, options: Value) -> String {
+    pub async fn create_client(
+        &self,
+        name: &str,
+        kind: &str,
+        path: &str,
+        options: Value,
+    ) -> String {
         let session = self.connect_client(name).await;
         self.create(name, name, kind, path, options).await;
         session
@@ -164,7 +200,8 @@ impl Peer {
 
     /// Does not wait for the lock.
     pub async fn start_acquiring(&self, object: &str) {
-        self.command(json!({"do": "acquire", "object": object})).await;
+        self.command(json!({"do": "acquire", "object": object}))
+            .await;
     }
 
     /// Acquires the lock, and waits until the object holds it.
@@ -191,7 +228,12 @@ impl Peer {
     }
 
     /// Starts clients that queue for a `Lock` of kazoo in this order. Returns their sessions.
-    pub async fn queue_for_lock(&self, observer: &Client, path: &str, names: &[&str]) -> Vec<String> {
+    pub async fn queue_for_lock(
+        &self,
+        observer: &Client,
+        path: &str,
+        names: &[&str],
+    ) -> Vec<String> {
         let mut sessions = Vec::new();
         for name in names {
             sessions.push(self.create_client(name, "Lock", path, json!({})).await);
@@ -213,7 +255,8 @@ impl Peer {
     }
 
     pub async fn release(&self, object: &str) -> Result<Value, String> {
-        self.try_command(json!({"do": "release", "object": object})).await
+        self.try_command(json!({"do": "release", "object": object}))
+            .await
     }
 
     pub async fn put(&self, queue: &str, data: &str) {
@@ -222,7 +265,11 @@ impl Peer {
 
     /// `options` sets, for example, the item's priority.
     pub async fn put_with(&self, queue: &str, data: &str, options: Value) {
-        self.command(with_options(json!({"do": "put", "object": queue, "data": data}), options)).await;
+        self.command(with_options(
+            json!({"do": "put", "object": queue, "data": data}),
+            options,
+        ))
+        .await;
     }
 
     /// The data of the next item, or `null` after five seconds.
@@ -302,7 +349,10 @@ impl Report {
     }
 
     fn sessions(&self, path: &str, state: ObjectState) -> BTreeSet<String> {
-        let objects = self.0.values().filter(|object| object.path == path && object.state == state);
+        let objects = self
+            .0
+            .values()
+            .filter(|object| object.path == path && object.state == state);
         objects.map(|object| object.session.clone()).collect()
     }
 }

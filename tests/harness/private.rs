@@ -12,9 +12,17 @@ static OWNER_ONLY: [Acl; 1] = [Acl::new_const(Permission::ALL, "auth", "")];
 /// All such clients have the same credentials.
 pub async fn client(connect: &str) -> Client {
     // The version makes it send only requests that every server knows.
-    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT).with_server_version(3, 4, 0);
-    let client = connector.connect(connect).await.expect("a client connects to the test's ZooKeeper");
-    client.auth("digest", b"app:example").await.expect("the server accepts digest credentials");
+    let connector = Client::connector()
+        .with_session_timeout(SESSION_TIMEOUT)
+        .with_server_version(3, 4, 0);
+    let client = connector
+        .connect(connect)
+        .await
+        .expect("a client connects to the test's ZooKeeper");
+    client
+        .auth("digest", b"app:example")
+        .await
+        .expect("the server accepts digest credentials");
     client
 }
 
@@ -24,11 +32,17 @@ pub fn options(mode: CreateMode) -> CreateOptions<'static> {
 
 /// Takes the permissions of everybody else away. ZooKeeper sends no event about that.
 pub async fn tighten(client: &Client, path: &str) {
-    client.set_acl(path, &OWNER_ONLY, None).await.expect("the ACL is replaced");
+    client
+        .set_acl(path, &OWNER_ONLY, None)
+        .await
+        .expect("the ACL is replaced");
 }
 
 pub async fn loosen(client: &Client, path: &str) {
-    client.set_acl(path, &Acls::anyone_all(), None).await.expect("the ACL is replaced");
+    client
+        .set_acl(path, &Acls::anyone_all(), None)
+        .await
+        .expect("the ACL is replaced");
 }
 
 /// Adds a contender with kazoo's name to a lock, and returns its path.
@@ -42,7 +56,11 @@ pub async fn wait_for_order(console: &Console, lock: &str, paths: &[String]) -> 
     let start = Instant::now();
     console
         .wait_for_lock(lock, |lock| {
-            let shown = lock.holders.iter().chain(&lock.waiters).map(|member| member.path.as_str());
+            let shown = lock
+                .holders
+                .iter()
+                .chain(&lock.waiters)
+                .map(|member| member.path.as_str());
             lock.held_by == 1 && shown.eq(paths)
         })
         .await;
@@ -58,12 +76,18 @@ pub async fn assert_hand_overs_follow(
     options: &CreateOptions<'_>,
 ) {
     zookeeper::put(client, lock, b"").await;
-    let mut order = vec![contend(client, lock, options).await, contend(client, lock, options).await];
+    let mut order = vec![
+        contend(client, lock, options).await,
+        contend(client, lock, options).await,
+    ];
     wait_for_order(console, lock, &order).await;
 
     let mut delays = Vec::new();
     for _ in 0..7 {
-        client.delete(&order.remove(0), None).await.expect("the holder is deleted");
+        client
+            .delete(&order.remove(0), None)
+            .await
+            .expect("the holder is deleted");
         order.push(contend(client, lock, options).await);
         delays.push(wait_for_order(console, lock, &order).await);
     }

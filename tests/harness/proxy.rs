@@ -55,20 +55,31 @@ impl Proxy {
     async fn listen(host: IpAddr, target: &str, retry_period: Duration) -> Self {
         let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(State { target: target.to_owned(), retry_period, ..State::default() });
+        let state = Arc::new(State {
+            target: target.to_owned(),
+            retry_period,
+            ..State::default()
+        });
         let stop = CancellationToken::new();
         let accepting = state.clone();
         let stopping = stop.clone();
         tokio::spawn(async move {
-            while let Some(Ok((inbound, _))) = stopping.run_until_cancelled(listener.accept()).await {
+            while let Some(Ok((inbound, _))) = stopping.run_until_cancelled(listener.accept()).await
+            {
                 let state = accepting.clone();
                 let stopping = stopping.clone();
-                tokio::spawn(
-                    async move { stopping.run_until_cancelled(state.forward_connection(inbound)).await },
-                );
+                tokio::spawn(async move {
+                    stopping
+                        .run_until_cancelled(state.forward_connection(inbound))
+                        .await
+                });
             }
         });
-        Self { address, state, _stop: stop.drop_guard() }
+        Self {
+            address,
+            state,
+            _stop: stop.drop_guard(),
+        }
     }
 
     pub fn connect(&self) -> String {
@@ -87,7 +98,9 @@ impl Proxy {
 
     /// Closes all connections and accepts new ones.
     pub fn reset(&self) {
-        self.state.generation.send_modify(|generation| *generation += 1);
+        self.state
+            .generation
+            .send_modify(|generation| *generation += 1);
     }
 
     /// Holds back all data while connections stay open.
@@ -130,7 +143,9 @@ impl State {
             return;
         }
         let mut generation = self.generation.subscribe();
-        let Ok(outbound) = self.connect_to_target().await else { return };
+        let Ok(outbound) = self.connect_to_target().await else {
+            return;
+        };
         self.connections.fetch_add(1, Ordering::SeqCst);
         // Otherwise small messages wait up to 40 ms for an acknowledgement.
         let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
@@ -147,7 +162,9 @@ impl State {
         let start = Instant::now();
         loop {
             match TcpStream::connect(&self.target).await {
-                Err(_) if start.elapsed() < self.retry_period => tokio::time::sleep(RETRY_INTERVAL).await,
+                Err(_) if start.elapsed() < self.retry_period => {
+                    tokio::time::sleep(RETRY_INTERVAL).await
+                }
                 result => return result,
             }
         }
@@ -218,12 +235,22 @@ mod tests {
         let silence = tokio::time::timeout(Duration::from_millis(100), ping(&mut stream)).await;
         assert!(silence.is_err(), "a stalled proxy transmits nothing");
         proxy.heal();
-        assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 4, "delayed data is delivered");
+        assert_eq!(
+            stream.read(&mut [0; 8]).await.unwrap(),
+            4,
+            "delayed data is delivered"
+        );
 
         proxy.cut();
-        assert!(matches!(ping(&mut stream).await, Ok(0) | Err(_)), "a cut closes the connection");
+        assert!(
+            matches!(ping(&mut stream).await, Ok(0) | Err(_)),
+            "a cut closes the connection"
+        );
         let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert!(matches!(ping(&mut refused).await, Ok(0) | Err(_)), "new connections are refused");
+        assert!(
+            matches!(ping(&mut refused).await, Ok(0) | Err(_)),
+            "new connections are refused"
+        );
         proxy.heal();
 
         proxy.lose_next_reply();

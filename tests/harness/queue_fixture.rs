@@ -10,7 +10,10 @@ use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 use crate::{Console, TIMEOUT, eventually};
 
 pub fn dead_letter_action(item: &Item) -> Action {
-    Action::DeadLetter(DeadLetter { target: item.into(), to: None })
+    Action::DeadLetter(DeadLetter {
+        target: item.into(),
+        to: None,
+    })
 }
 
 pub fn requeue_action(item: &Item) -> Action {
@@ -28,7 +31,9 @@ pub async fn create_items(client: &Client, path: &str, label: &str, count: usize
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + 100) {
             let (prefix, data) = (format!("{path}/entry-100-"), format!("{label} {number}"));
-            writer.add_create(&prefix, data.as_bytes(), &PERSISTENT_SEQUENTIAL).unwrap();
+            writer
+                .add_create(&prefix, data.as_bytes(), &PERSISTENT_SEQUENTIAL)
+                .unwrap();
         }
         writer.commit().await.unwrap();
     }
@@ -40,15 +45,19 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
     for directory in directories {
         for name in child_names(client, directory).await {
             let path = format!("{directory}/{name}");
-            let read = eventually(&format!("{path} can be read"), TIMEOUT, async || {
-                match client.get_data(&path).await {
+            let read = eventually(
+                &format!("{path} can be read"),
+                TIMEOUT,
+                async || match client.get_data(&path).await {
                     Err(zookeeper_client::Error::NoNode) => Ok(None),
                     read => read.map(Some),
-                }
-            })
+                },
+            )
             .await;
             if let Some((data, _)) = read {
-                *found.entry(String::from_utf8_lossy(&data).into_owned()).or_insert(0) += 1;
+                *found
+                    .entry(String::from_utf8_lossy(&data).into_owned())
+                    .or_insert(0) += 1;
             }
         }
     }
@@ -57,11 +66,13 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
 
 /// Empty if the directory does not exist. Retries after connection errors.
 pub async fn child_names(client: &Client, directory: &str) -> Vec<String> {
-    eventually(&format!("the children of {directory} can be read"), TIMEOUT, async || {
-        match client.list_children(directory).await {
+    eventually(
+        &format!("the children of {directory} can be read"),
+        TIMEOUT,
+        async || match client.list_children(directory).await {
             Err(zookeeper_client::Error::NoNode) => Ok(Vec::new()),
             children => children,
-        }
-    })
+        },
+    )
     .await
 }

@@ -14,7 +14,10 @@ pub struct MissingRequirement {
 
 impl MissingRequirement {
     pub fn new(what: impl Into<String>, hint: &'static str) -> Self {
-        Self { what: what.into(), hint }
+        Self {
+            what: what.into(),
+            hint,
+        }
     }
 }
 
@@ -30,7 +33,11 @@ pub fn require<T>(result: Result<T, impl Display>) -> T {
 /// Fails the test unless a file or folder that `.ci/install` installs exists.
 #[track_caller]
 pub fn require_file(path: &Path) {
-    assert!(path.exists(), "{} is missing: {INSTALL_HINT}", path.display());
+    assert!(
+        path.exists(),
+        "{} is missing: {INSTALL_HINT}",
+        path.display()
+    );
 }
 
 /// Finds a program in `PATH`, unless an environment variable names it.
@@ -55,9 +62,14 @@ pub fn find_program(
 pub fn require_program(name: &str) -> PathBuf {
     let unpacked = ["bin", "debian/usr/bin", "debian/usr/sbin"].map(installed);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = unpacked.into_iter().chain(std::env::split_paths(&path)).chain(["/usr/sbin".into()]);
+    let folders = unpacked
+        .into_iter()
+        .chain(std::env::split_paths(&path))
+        .chain(["/usr/sbin".into()]);
 
-    let found = folders.map(|folder| folder.join(name)).find(|program| program.is_file());
+    let found = folders
+        .map(|folder| folder.join(name))
+        .find(|program| program.is_file());
     require(found.ok_or_else(|| MissingRequirement::new(name, INSTALL_HINT)))
 }
 
@@ -77,7 +89,9 @@ pub fn zookeeper_home() -> PathBuf {
 }
 
 fn path_variable(name: &str) -> Option<PathBuf> {
-    std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from)
+    std::env::var_os(name)
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
 }
 
 pub fn package_file(name: &str) -> PathBuf {

@@ -23,9 +23,11 @@ pub fn base_path() -> &'static str {
 
 /// An example with other addresses and file names.
 pub fn example(name: &str, replacements: &[(&str, String)]) -> String {
-    let text =
-        std::fs::read_to_string(package_file("../server/packaging/proxy").join(name)).expect("an example");
-    replacements.iter().fold(text, |text, (old, new)| text.replace(old, new))
+    let text = std::fs::read_to_string(package_file("../server/packaging/proxy").join(name))
+        .expect("an example");
+    replacements
+        .iter()
+        .fold(text, |text, (old, new)| text.replace(old, new))
 }
 
 pub fn start_nginx(server: &str) -> Service {

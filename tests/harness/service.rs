@@ -33,10 +33,19 @@ impl Service {
             crate::write_private_file(folder.path(), name, text);
         }
         let log = File::create(folder.path().join("log")).expect("a log file");
-        command.args(words).current_dir(folder.path()).env("HOME", folder.path());
-        command.stdin(Stdio::null()).stdout(log.try_clone().expect("a log file")).stderr(log);
+        command
+            .args(words)
+            .current_dir(folder.path())
+            .env("HOME", folder.path());
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().expect("a log file"))
+            .stderr(log);
         let child = Child::spawn_in(&mut command, folder.path()).expect("the program starts");
-        Self { _child: child, folder }
+        Self {
+            _child: child,
+            folder,
+        }
     }
 
     pub fn folder(&self) -> &Path {
@@ -50,13 +59,24 @@ impl Service {
     /// Waits for a word of the output that contains `text`, skipping `nth` earlier matches.
     pub async fn wait_for_word(&self, text: &str, nth: usize) -> String {
         let find = |log: String| {
-            log.split_whitespace().filter(|word| word.contains(text)).nth(nth).map(str::to_owned).ok_or(log)
+            log.split_whitespace()
+                .filter(|word| word.contains(text))
+                .nth(nth)
+                .map(str::to_owned)
+                .ok_or(log)
         };
-        eventually(&format!("the program prints {text}"), TIMEOUT, async || find(self.log())).await
+        eventually(&format!("the program prints {text}"), TIMEOUT, async || {
+            find(self.log())
+        })
+        .await
     }
 
     pub async fn wait_for_port(&self, port: u16) {
-        let connect = async || TcpStream::connect(("127.0.0.1", port)).await.map_err(|_| self.log());
+        let connect = async || {
+            TcpStream::connect(("127.0.0.1", port))
+                .await
+                .map_err(|_| self.log())
+        };
         eventually("the program listens", TIMEOUT, connect).await;
     }
 }
@@ -66,5 +86,7 @@ pub fn unused_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 100) as u16 * 100;
     let mut ports = std::iter::repeat_with(|| first + COUNT.fetch_add(1, Ordering::Relaxed));
-    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a free port")
+    ports
+        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .expect("a free port")
 }

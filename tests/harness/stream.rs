@@ -10,7 +10,9 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use zooscope_protocol::codec::{self, Codec};
 use zooscope_protocol::replica::FrameOutcome;
-use zooscope_protocol::{ClientFrame, Content, Replica, ServerFrame, SubscriptionId, Timestamp, View};
+use zooscope_protocol::{
+    ClientFrame, Content, Replica, ServerFrame, SubscriptionId, Timestamp, View,
+};
 
 use crate::console::CLUSTER;
 use crate::{ApiClient, TIMEOUT};
@@ -32,21 +34,39 @@ pub struct Counts {
 
 impl ApiClient {
     pub async fn stream(&self, codec: Codec) -> StreamClient {
-        self.try_stream(codec, Some(&self.url(""))).await.expect("the stream opens")
+        self.try_stream(codec, Some(&self.url("")))
+            .await
+            .expect("the stream opens")
     }
 
-    pub async fn try_stream(&self, codec: Codec, origin: Option<&str>) -> Result<StreamClient, Box<Error>> {
-        let url = self.url(&format!("/api/v1/clusters/{CLUSTER}/stream")).replacen("http", "ws", 1);
+    pub async fn try_stream(
+        &self,
+        codec: Codec,
+        origin: Option<&str>,
+    ) -> Result<StreamClient, Box<Error>> {
+        let url = self
+            .url(&format!("/api/v1/clusters/{CLUSTER}/stream"))
+            .replacen("http", "ws", 1);
         let mut request = url.into_client_request()?;
         let value = |text: &str| HeaderValue::from_str(text).expect("a header value");
-        request.headers_mut().insert("sec-websocket-protocol", value(codec.subprotocol()));
+        request
+            .headers_mut()
+            .insert("sec-websocket-protocol", value(codec.subprotocol()));
         request.headers_mut().extend(self.credentials.clone());
         if let Some(origin) = origin {
             request.headers_mut().insert("origin", value(origin));
         }
         let (socket, response) = connect_async(request).await?;
-        assert_eq!(response.headers()["sec-websocket-protocol"], codec.subprotocol());
-        Ok(StreamClient { socket, codec, replica: Replica::default(), counts: Counts::default() })
+        assert_eq!(
+            response.headers()["sec-websocket-protocol"],
+            codec.subprotocol()
+        );
+        Ok(StreamClient {
+            socket,
+            codec,
+            replica: Replica::default(),
+            counts: Counts::default(),
+        })
     }
 }
 
@@ -76,7 +96,9 @@ impl StreamClient {
             }
             (reason, code)
         });
-        closed.await.unwrap_or_else(|_| panic!("the stream is still open after {limit:?}"))
+        closed
+            .await
+            .unwrap_or_else(|_| panic!("the stream is still open after {limit:?}"))
     }
 
     pub async fn subscribe(&mut self, view: View) -> SubscriptionId {
@@ -117,8 +139,12 @@ impl StreamClient {
 
     pub async fn next_message(&mut self) -> codec::Message {
         loop {
-            let message =
-                self.socket.next().await.expect("the stream continues").expect("the stream is open");
+            let message = self
+                .socket
+                .next()
+                .await
+                .expect("the stream continues")
+                .expect("the stream is open");
             let message = match message {
                 Message::Binary(bytes) => codec::Message::Binary(bytes.to_vec()),
                 Message::Text(text) => codec::Message::Text(text.as_str().to_owned()),

@@ -50,8 +50,8 @@ impl CertificateAuthority {
     pub fn generate() -> Self {
         let mut params = CertificateParams::new(Vec::new()).expect("parameters");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer =
-            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a certificate");
+        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
+            .expect("a certificate");
         let folder = tempfile::tempdir().expect("a folder");
         std::fs::write(folder.path().join("ca.pem"), issuer.pem()).expect("the file is saved");
         Self { issuer, folder }
@@ -68,7 +68,10 @@ impl CertificateAuthority {
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
         let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate").pem();
+        let certificate = params
+            .signed_by(&key, &self.issuer)
+            .expect("a certificate")
+            .pem();
         let write = |kind: &str, text: &str| {
             crate::write_private_file(self.folder.path(), &format!("{name}-{kind}.pem"), text)
         };
@@ -82,7 +85,8 @@ impl CertificateAuthority {
     fn server_config(&self, certificate: ServerCertificate<'_>) -> ServerConfig {
         let mut params = CertificateParams::new(vec![certificate.name.to_owned()]).expect("a name");
         if certificate.expired {
-            (params.not_before, params.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
+            (params.not_before, params.not_after) =
+                (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
         }
         let key = KeyPair::generate().expect("a key");
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
@@ -104,7 +108,9 @@ impl TlsServer {
         certificate: ServerCertificate<'_>,
         target: &str,
     ) -> Self {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
+        let listener = TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .expect("a free port");
         let address = listener.local_addr().expect("an address");
         let acceptor = TlsAcceptor::from(Arc::new(authority.server_config(certificate)));
         let received = Arc::new(Mutex::new(Vec::new()));
@@ -115,8 +121,12 @@ impl TlsServer {
                 let (acceptor, log, target) = (acceptor.clone(), log.clone(), target.clone());
                 let cancel = cancel.clone();
                 let forward = async move {
-                    let Ok(stream) = acceptor.accept(stream).await else { return };
-                    let Ok(server) = TcpStream::connect(&target).await else { return };
+                    let Ok(stream) = acceptor.accept(stream).await else {
+                        return;
+                    };
+                    let Ok(server) = TcpStream::connect(&target).await else {
+                        return;
+                    };
                     let (mut from_client, mut to_client) = tokio::io::split(stream);
                     let (mut from_server, mut to_server) = server.into_split();
                     let forward_requests = async {
@@ -136,7 +146,11 @@ impl TlsServer {
                 tokio::spawn(async move { cancel.run_until_cancelled(forward).await });
             }
         });
-        Self { address, received, _stop: stop.drop_guard() }
+        Self {
+            address,
+            received,
+            _stop: stop.drop_guard(),
+        }
     }
 
     pub fn port(&self) -> u16 {

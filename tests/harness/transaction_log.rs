@@ -43,7 +43,9 @@ fn read_transaction_log(server: &Path) -> LogState {
     let mut state = LogState::default();
     for (_, log) in logs {
         let bytes = fs::read(&log).unwrap_or_else(|error| panic!("{}: {error}", log.display()));
-        state.apply_log(&bytes).unwrap_or_else(|| panic!("{} is not a transaction log", log.display()));
+        state
+            .apply_log(&bytes)
+            .unwrap_or_else(|| panic!("{} is not a transaction log", log.display()));
     }
     state
 }
@@ -93,7 +95,13 @@ impl LogState {
         }
     }
 
-    fn apply_transaction(&mut self, kind: i32, body: &mut Reader<'_>, session: i64, zxid: i64) -> Option<()> {
+    fn apply_transaction(
+        &mut self,
+        kind: i32,
+        body: &mut Reader<'_>,
+        session: i64,
+        zxid: i64,
+    ) -> Option<()> {
         match kind {
             _ if CREATE.contains(&kind) => {
                 let path = body.text()?;
@@ -104,9 +112,12 @@ impl LogState {
                     body.text()?;
                 }
                 let ephemeral = body.take(1)? == [1];
-                self.existing.insert(path, (zxid, if ephemeral { session } else { 0 }));
+                self.existing
+                    .insert(path, (zxid, if ephemeral { session } else { 0 }));
             }
-            _ if CREATE_PERSISTENT.contains(&kind) => drop(self.existing.insert(body.text()?, (zxid, 0))),
+            _ if CREATE_PERSISTENT.contains(&kind) => {
+                drop(self.existing.insert(body.text()?, (zxid, 0)))
+            }
             _ if DELETE.contains(&kind) => {
                 let path = body.text()?;
                 if let Some((czxid, owner)) = self.existing.remove(&path)
@@ -153,10 +164,15 @@ impl<'a> Reader<'a> {
 
     fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = self.int()?;
-        if length < 0 { Some(&[]) } else { self.take(usize::try_from(length).ok()?) }
+        if length < 0 {
+            Some(&[])
+        } else {
+            self.take(usize::try_from(length).ok()?)
+        }
     }
 
     fn text(&mut self) -> Option<String> {
-        self.bytes().and_then(|bytes| String::from_utf8(bytes.to_vec()).ok())
+        self.bytes()
+            .and_then(|bytes| String::from_utf8(bytes.to_vec()).ok())
     }
 }

@@ -11,7 +11,12 @@ use crate::{Console, eventually, zookeeper};
 type ZnodeSummaries = BTreeMap<String, (i64, i32, i32, i32)>;
 
 /// Compares the mirror with a client that does not use the console.
-pub async fn assert_matches_tree(console: &Console, observer: &Client, root: &str, limit: Duration) {
+pub async fn assert_matches_tree(
+    console: &Console,
+    observer: &Client,
+    root: &str,
+    limit: Duration,
+) {
     eventually("the mirror matches the tree", limit, async || {
         let walked = zookeeper::walk(observer, root).await;
         let walked: ZnodeSummaries = walked
@@ -20,7 +25,15 @@ pub async fn assert_matches_tree(console: &Console, observer: &Client, root: &st
             .filter(|(path, _)| path != "/")
             .map(|(path, znode)| {
                 let stat = znode.stat;
-                (path, (stat.czxid, stat.version, stat.data_length, stat.num_children))
+                (
+                    path,
+                    (
+                        stat.czxid,
+                        stat.version,
+                        stat.data_length,
+                        stat.num_children,
+                    ),
+                )
             })
             .collect();
         let mirrored = mirrored_tree(console, root).await;
@@ -31,10 +44,20 @@ pub async fn assert_matches_tree(console: &Console, observer: &Client, root: &st
             .keys()
             .chain(mirrored.keys())
             .filter(|path| walked.get(*path) != mirrored.get(*path))
-            .map(|path| format!("{path}: read {:?}, mirrored {:?}", walked.get(path), mirrored.get(path)))
+            .map(|path| {
+                format!(
+                    "{path}: read {:?}, mirrored {:?}",
+                    walked.get(path),
+                    mirrored.get(path)
+                )
+            })
             .take(5)
             .collect();
-        Err(format!("{} read, {} mirrored, {differences:#?}", walked.len(), mirrored.len()))
+        Err(format!(
+            "{} read, {} mirrored, {differences:#?}",
+            walked.len(),
+            mirrored.len()
+        ))
     })
     .await;
 }
@@ -44,10 +67,18 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
     let mut directories = vec![root.to_owned()];
     if let Some((parent, name)) = root.rsplit_once('/').filter(|(_, name)| !name.is_empty()) {
         let parent = if parent.is_empty() { "/" } else { parent };
-        let Some(row) = console.children(parent).await.into_iter().find(|row| row.name == name) else {
+        let Some(row) = console
+            .children(parent)
+            .await
+            .into_iter()
+            .find(|row| row.name == name)
+        else {
             return found;
         };
-        found.insert(root.to_owned(), (row.czxid.0, row.version, row.data_length, row.num_children));
+        found.insert(
+            root.to_owned(),
+            (row.czxid.0, row.version, row.data_length, row.num_children),
+        );
     }
     while let Some(directory) = directories.pop() {
         for row in console.children(&directory).await {
@@ -55,7 +86,10 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
             if path == "/zookeeper" {
                 continue;
             }
-            found.insert(path.clone(), (row.czxid.0, row.version, row.data_length, row.num_children));
+            found.insert(
+                path.clone(),
+                (row.czxid.0, row.version, row.data_length, row.num_children),
+            );
             if row.num_children > 0 {
                 directories.push(path);
             }
@@ -66,5 +100,9 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
 
 /// The data of a znode and of everything below it.
 pub async fn read_tree(client: &Client, path: &str) -> BTreeMap<String, Vec<u8>> {
-    zookeeper::walk(client, path).await.into_iter().map(|(path, znode)| (path, znode.data)).collect()
+    zookeeper::walk(client, path)
+        .await
+        .into_iter()
+        .map(|(path, znode)| (path, znode.data))
+        .collect()
 }

@@ -26,9 +26,14 @@ pub fn untrusted_strings() -> Vec<String> {
         strings.push(format!("{prefix}<img src=x onerror=harmed=1>"));
         strings.push(format!("{prefix}<svg onload=alert(1)>"));
     }
-    for event in
-        ["onclick", "onfocus autofocus", "onmouseover", "onpointerenter", "onanimationstart", "ontoggle"]
-    {
+    for event in [
+        "onclick",
+        "onfocus autofocus",
+        "onmouseover",
+        "onpointerenter",
+        "onanimationstart",
+        "ontoggle",
+    ] {
         strings.push(format!("\" {event}=\"harmed=1"));
         strings.push(format!("<details open {event}=harmed=1>"));
     }
@@ -189,6 +194,10 @@ mod tests {
     fn corpus_has_200_strings() {
         let strings = untrusted_strings();
         assert!(strings.len() >= 200, "{}", strings.len());
-        assert!(invisible_characters().into_iter().all(zooscope_protocol::escape::is_invisible));
+        assert!(
+            invisible_characters()
+                .into_iter()
+                .all(zooscope_protocol::escape::is_invisible)
+        );
     }
 }

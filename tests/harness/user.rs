@@ -27,21 +27,32 @@ pub fn users_config(users: &[(&str, Role, bool)]) -> String {
             HASH.as_str()
         )
     };
-    format!("[auth]\nmode = 'static'\n{}", users.iter().map(user).collect::<String>())
+    format!(
+        "[auth]\nmode = 'static'\n{}",
+        users.iter().map(user).collect::<String>()
+    )
 }
 
 impl ApiClient {
     /// Returns a client with the session cookie.
     pub async fn try_sign_in(&self, user: &str, password: &str) -> Result<(Self, Reply), Reply> {
-        let reply = self.post("/login", &json!({"user": user, "password": password})).await;
+        let reply = self
+            .post("/login", &json!({"user": user, "password": password}))
+            .await;
         if reply.status != 200 {
             return Err(reply);
         }
-        Ok((self.with_cookie(session_cookie(&reply).expect("a cookie")), reply))
+        Ok((
+            self.with_cookie(session_cookie(&reply).expect("a cookie")),
+            reply,
+        ))
     }
 
     pub async fn sign_in(&self, user: &str) -> Self {
-        self.try_sign_in(user, PASSWORD).await.expect("the user can sign in").0
+        self.try_sign_in(user, PASSWORD)
+            .await
+            .expect("the user can sign in")
+            .0
     }
 
     pub async fn sign_in_each<const N: usize>(&self, users: [&str; N]) -> [Self; N] {
@@ -61,10 +72,18 @@ pub fn hex_sha256(text: &str) -> String {
 pub fn token_config(token: &str) -> String {
     let expires = Timestamp(zooscope::clock::now().0 + 30 * 86_400_000);
     let hash = hex_sha256(token);
-    format!("[[auth.token]]\nname = 'ci'\nsha256 = '{hash}'\nrole = 'viewer'\nexpires = '{expires}'\n")
+    format!(
+        "[[auth.token]]\nname = 'ci'\nsha256 = '{hash}'\nrole = 'viewer'\nexpires = '{expires}'\n"
+    )
 }
 
 /// The cookie that a response sets, as `NAME=VALUE`.
 pub fn session_cookie(reply: &Reply) -> Option<&str> {
-    reply.headers.get("set-cookie")?.to_str().ok()?.split(';').next()
+    reply
+        .headers
+        .get("set-cookie")?
+        .to_str()
+        .ok()?
+        .split(';')
+        .next()
 }

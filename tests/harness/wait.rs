@@ -24,11 +24,15 @@ pub async fn eventually<T, R: Debug>(
         match check().await {
             Ok(value) => return value,
             Err(last) => {
-                assert!(start.elapsed() < limit, "not within {limit:?}: {what}; last value: {last:?}");
+                assert!(
+                    start.elapsed() < limit,
+                    "not within {limit:?}: {what}; last value: {last:?}"
+                );
             }
         }
         // Long waits poll less often. This adds at most 2 % to a measured time.
-        tokio::time::sleep((start.elapsed() / 50).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
+        tokio::time::sleep((start.elapsed() / 50).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL))
+            .await;
     }
 }
 
@@ -48,7 +52,10 @@ pub(crate) async fn wait_for_output<T: Send + 'static>(
             }
         }
     });
-    tokio::task::spawn_blocking(move || receiver.recv_timeout(limit)).await.ok()?.ok()
+    tokio::task::spawn_blocking(move || receiver.recv_timeout(limit))
+        .await
+        .ok()?
+        .ok()
 }
 
 /// Reads seconds from an environment variable.
@@ -59,7 +66,9 @@ pub fn env_seconds(variable: &str, default: u32) -> Duration {
 /// Reads a number from an environment variable, so that `make soak` can repeat tests more often.
 pub fn env_count(variable: &str, default: u32) -> u32 {
     match std::env::var(variable) {
-        Ok(text) => text.parse().unwrap_or_else(|error| panic!("{variable}={text}: {error}")),
+        Ok(text) => text
+            .parse()
+            .unwrap_or_else(|error| panic!("{variable}={text}: {error}")),
         Err(_) => default,
     }
 }

@@ -17,7 +17,13 @@ pub async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Pe
 }
 
 /// Objects are named `CLIENT@PATH`.
-pub async fn create_object(peer: &Peer, client: &str, kind: &str, path: &str, options: Value) -> String {
+pub async fn create_object(
+    peer: &Peer,
+    client: &str,
+    kind: &str,
+    path: &str,
+    options: Value,
+) -> String {
     let name = format!("{client}@{path}");
     peer.create(client, &name, kind, path, options).await;
     name
@@ -32,7 +38,13 @@ pub async fn get_waits(fixture: &Fixture) -> WaitGraph {
 }
 
 /// Waits until the directory has `members` children.
-pub async fn acquire_in(fixture: &Fixture, peer: &Peer, object: &str, directory: &str, members: usize) {
+pub async fn acquire_in(
+    fixture: &Fixture,
+    peer: &Peer,
+    object: &str,
+    directory: &str,
+    members: usize,
+) {
     peer.start_acquiring(object).await;
     let observer = fixture.client().await;
     zookeeper::wait_for_children(&observer, directory, members).await;
@@ -40,17 +52,30 @@ pub async fn acquire_in(fixture: &Fixture, peer: &Peer, object: &str, directory:
 
 /// `waiting` are the expected edges of the wait graph. Checks again after a later change.
 pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
-    let expected: BTreeSet<_> =
-        waiting.iter().map(|(waiter, blocker)| ((*waiter).to_owned(), (*blocker).to_owned())).collect();
+    let expected: BTreeSet<_> = waiting
+        .iter()
+        .map(|(waiter, blocker)| ((*waiter).to_owned(), (*blocker).to_owned()))
+        .collect();
     let edges = || async {
         let graph = get_waits(fixture).await;
-        let edges = graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
+        let edges = graph
+            .edges
+            .iter()
+            .map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
         (edges.collect::<BTreeSet<_>>(), graph.deadlocks)
     };
-    eventually("the wait graph has the expected edges", TIMEOUT, async || {
-        let (edges, _) = edges().await;
-        if edges == expected { Ok(()) } else { Err((edges, &expected)) }
-    })
+    eventually(
+        "the wait graph has the expected edges",
+        TIMEOUT,
+        async || {
+            let (edges, _) = edges().await;
+            if edges == expected {
+                Ok(())
+            } else {
+                Err((edges, &expected))
+            }
+        },
+    )
     .await;
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/later", b"").await;
@@ -63,9 +88,17 @@ pub async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Fin
     eventually(&format!("{code} at {queue}"), TIMEOUT, async || {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
         let matches = |finding: &Finding| {
-            finding.code == code && finding.about.path().is_some_and(|path| path.as_str() == queue)
+            finding.code == code
+                && finding
+                    .about
+                    .path()
+                    .is_some_and(|path| path.as_str() == queue)
         };
-        list.rows.iter().find(|finding| matches(finding)).cloned().ok_or(list.rows)
+        list.rows
+            .iter()
+            .find(|finding| matches(finding))
+            .cloned()
+            .ok_or(list.rows)
     })
     .await
 }

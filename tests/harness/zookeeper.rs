@@ -27,13 +27,21 @@ pub const EPHEMERAL_SEQUENTIAL: CreateOptions<'_> =
 
 /// Uses short ticks, so that sessions expire within seconds.
 pub fn options() -> Options {
-    Options { home: Some(zookeeper_home()), tick_ms: 500, heap_mib: 256, ..Options::default() }
+    Options {
+        home: Some(zookeeper_home()),
+        tick_ms: 500,
+        heap_mib: 256,
+        ..Options::default()
+    }
 }
 
 /// [`options`] for a version that `.ci/install servers` installs: `3.9.5`, `3.6.3`, `3.4.14`, or `debian` (3.8.0 in
 /// Debian 12). `ZOOKEEPER_HOME` has no effect.
 pub fn version(name: &str) -> Options {
-    Options { home: Some(installed("zookeeper").join(name)), ..options() }
+    Options {
+        home: Some(installed("zookeeper").join(name)),
+        ..options()
+    }
 }
 
 /// Waits until the server serves.
@@ -51,9 +59,13 @@ pub async fn start(options: Options) -> PrivateZooKeeper {
 /// Options for a server that serves reads without a quorum. ZooKeeper 3.9 then accepts only local sessions.
 pub fn with_read_only_mode(mut options: Options) -> Options {
     options.java.push("-Dreadonlymode.enabled=true".to_owned());
-    options
-        .extra
-        .extend(["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"].map(str::to_owned));
+    options.extra.extend(
+        [
+            "localSessionsEnabled=true",
+            "localSessionsUpgradingEnabled=true",
+        ]
+        .map(str::to_owned),
+    );
     options
 }
 
@@ -75,12 +87,18 @@ pub async fn put(client: &Client, path: &str, data: &[u8]) {
     if let Some((parent, _)) = path.rsplit_once('/')
         && !parent.is_empty()
     {
-        client.mkdir(parent, &PERSISTENT).await.expect("the parents are created");
+        client
+            .mkdir(parent, &PERSISTENT)
+            .await
+            .expect("the parents are created");
     }
     match client.create(path, data, &PERSISTENT).await {
         Ok(_) => {}
         Err(ZooKeeperError::NodeExists) => {
-            client.set_data(path, data, None).await.expect("the data is replaced");
+            client
+                .set_data(path, data, None)
+                .await
+                .expect("the data is replaced");
         }
         Err(error) => panic!("{path}: {error}"),
     }
@@ -104,31 +122,47 @@ pub fn kazoo_contender(number: usize) -> String {
 }
 
 /// Creates persistent znodes named `PREFIXnnnnnn` in batches.
-pub async fn create_children(client: &Client, directory: &str, prefix: &str, count: usize, data: &[u8]) {
+pub async fn create_children(
+    client: &Client,
+    directory: &str,
+    prefix: &str,
+    count: usize,
+    data: &[u8],
+) {
     const BATCH_SIZE: usize = 1_000;
-    client.mkdir(directory, &PERSISTENT).await.expect("the directory is created");
+    client
+        .mkdir(directory, &PERSISTENT)
+        .await
+        .expect("the directory is created");
     let batches = (0..count).step_by(BATCH_SIZE).map(|start| async move {
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + BATCH_SIZE) {
             let path = format!("{directory}/{prefix}{number:06}");
-            writer.add_create(&path, data, &PERSISTENT).expect("a valid path");
+            writer
+                .add_create(&path, data, &PERSISTENT)
+                .expect("a valid path");
         }
         writer.commit().await.expect("a batch of znodes is created");
     });
-    stream::iter(batches).buffer_unordered(4).collect::<Vec<()>>().await;
+    stream::iter(batches)
+        .buffer_unordered(4)
+        .collect::<Vec<()>>()
+        .await;
 }
 
 /// Waits until a directory has `count` children, and returns their names, sorted.
 pub async fn wait_for_children(client: &Client, directory: &str, count: usize) -> Vec<String> {
-    crate::eventually(&format!("{directory} has {count} children"), TIMEOUT, async || {
-        match client.list_children(directory).await {
+    crate::eventually(
+        &format!("{directory} has {count} children"),
+        TIMEOUT,
+        async || match client.list_children(directory).await {
             Ok(mut children) if children.len() == count => {
                 children.sort();
                 Ok(children)
             }
             other => Err(other),
-        }
-    })
+        },
+    )
     .await
 }
 
@@ -153,8 +187,18 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
             }
             let results = reader.commit().await.expect("a batch is read");
             for (path, pair) in paths.iter().zip(results.chunks(2)) {
-                if let [MultiReadResult::Data { data, stat }, MultiReadResult::Children { children }] = pair {
-                    znodes.insert(path.clone(), WalkedZnode { stat: *stat, data: data.clone() });
+                if let [
+                    MultiReadResult::Data { data, stat },
+                    MultiReadResult::Children { children },
+                ] = pair
+                {
+                    znodes.insert(
+                        path.clone(),
+                        WalkedZnode {
+                            stat: *stat,
+                            data: data.clone(),
+                        },
+                    );
                     let parent = path.trim_end_matches('/');
                     let children = children.iter().map(|child| format!("{parent}/{child}"));
                     next.extend(children.filter(|child| child != "/zookeeper"));

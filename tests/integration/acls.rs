@@ -20,14 +20,22 @@ const HASH: &str = "nGFgh5SUBMI9b7HjAauG0/BQFdw=";
 const BULK_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
-    AclEntry { scheme: scheme.to_owned(), id: id.to_owned(), permissions }
+    AclEntry {
+        scheme: scheme.to_owned(),
+        id: id.to_owned(),
+        permissions,
+    }
 }
 
 /// Replaces the ACL that the znode has now.
 async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
     let target = console.wait_for_target(path).await;
     let acl_version = console.wait_for_znode(path).await.stat.aversion;
-    Action::SetAcl(SetAcl { target, acl_version, acl: acl.to_vec() })
+    Action::SetAcl(SetAcl {
+        target,
+        acl_version,
+        acl: acl.to_vec(),
+    })
 }
 
 #[tokio::test]
@@ -36,7 +44,10 @@ async fn password_gives_access_until_acl_is_restored() {
     let (client, console) = (fixture.client().await, &fixture.console);
     zookeeper::put(&client, "/app/config", b"data").await;
     // The console has no user, so it needs READ and ADMIN for everyone.
-    let acl = [entry("world", "anyone", 17), entry("password", &format!("ana:{PASSWORD}"), 31)];
+    let acl = [
+        entry("world", "anyone", 17),
+        entry("password", &format!("ana:{PASSWORD}"), 31),
+    ];
     let action = set_acl(console, "/app/config", &acl).await;
     let plan = console.wait_for_plan(&action).await;
     assert!(!serde_json::to_string(&plan).unwrap().contains(PASSWORD));
@@ -44,19 +55,34 @@ async fn password_gives_access_until_acl_is_restored() {
     assert_eq!(executed.refusal, None);
 
     let create = async |client: &Client, name: &str| {
-        client.create(&format!("/app/config/{name}"), b"", &PERSISTENT).await.map(drop)
+        client
+            .create(&format!("/app/config/{name}"), b"", &PERSISTENT)
+            .await
+            .map(drop)
     };
     assert_eq!(create(&client, "a").await, Err(Error::NoAuth));
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let connector = connector.with_auth("digest", format!("ana:{PASSWORD}").as_bytes());
-    let ana = connector.connect(&fixture.zookeeper.connect()).await.unwrap();
+    let ana = connector
+        .connect(&fixture.zookeeper.connect())
+        .await
+        .unwrap();
     assert_eq!(create(&ana, "a").await, Ok(()));
 
-    assert_eq!(refusal_code(console, &action).await, RefusalCode::Changed, "the ACL has another version");
+    assert_eq!(
+        refusal_code(console, &action).await,
+        RefusalCode::Changed,
+        "the ACL has another version"
+    );
     let lockout = set_acl(console, "/app/config", &[entry("world", "anyone", 15)]).await;
-    assert_eq!(refusal_code(console, &lockout).await, RefusalCode::NotAllowed);
+    assert_eq!(
+        refusal_code(console, &lockout).await,
+        RefusalCode::NotAllowed
+    );
 
-    let restore = Action::Restore(Restore { audit_id: executed.audit_id.clone() });
+    let restore = Action::Restore(Restore {
+        audit_id: executed.audit_id.clone(),
+    });
     console.execute_action(&restore).await;
     assert_eq!(create(&client, "b").await, Ok(()));
     assert_eq!(refusal_code(console, &restore).await, RefusalCode::Changed);
@@ -65,7 +91,11 @@ async fn password_gives_access_until_acl_is_restored() {
 
 async fn check_secrets(console: &Console, audit_id: &str) {
     assert!(!console.log().contains(PASSWORD));
-    for url in ["/audit?limit=100", &format!("/audit/{audit_id}"), "/audit/export?format=ndjson"] {
+    for url in [
+        "/audit?limit=100",
+        &format!("/audit/{audit_id}"),
+        "/audit/export?format=ndjson",
+    ] {
         let text = console.get(url).await.text;
         assert!(
             text.contains("set_acl") && !text.contains(PASSWORD) && !text.contains(HASH),
@@ -74,22 +104,34 @@ async fn check_secrets(console: &Console, audit_id: &str) {
     }
     for file in ["audit.db", "audit.db-wal"] {
         let bytes = std::fs::read(console.data_dir().join(file)).unwrap_or_default();
-        assert!(!String::from_utf8_lossy(&bytes).contains(PASSWORD), "{file}");
+        assert!(
+            !String::from_utf8_lossy(&bytes).contains(PASSWORD),
+            "{file}"
+        );
     }
 }
 
 /// Replaces the ACLs of a znode and of everything below it.
 async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> BulkRequest {
     let node = console.wait_for_znode(path).await;
-    let action = BulkAction::SetAcl { acl_version: node.stat.aversion, acl: acl.to_vec() };
+    let action = BulkAction::SetAcl {
+        acl_version: node.stat.aversion,
+        acl: acl.to_vec(),
+    };
     let tree = console.wait_for_target(path).await;
-    BulkRequest { action, select: Selection::Tree(SelectedTree { tree }) }
+    BulkRequest {
+        action,
+        select: Selection::Tree(SelectedTree { tree }),
+    }
 }
 
 /// Starts a bulk job and waits for its end.
 async fn run_bulk(console: &Console, request: &BulkRequest, key: &str) -> BulkProgress {
     let plan = console.plan_bulk(request).await.unwrap();
-    console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key)).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key))
+        .await
+        .unwrap();
     console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await
 }
 
@@ -109,19 +151,27 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let (client, console) = (fixture.client().await, &fixture.console);
     // The job needs two batches, of 1,000 and 51 znodes.
     zookeeper::create_children(&client, "/app/tree", "node", 1_050, b"data").await;
-    let acl = [entry("world", "anyone", 17), entry("password", &format!("ana:{PASSWORD}"), 31)];
+    let acl = [
+        entry("world", "anyone", 17),
+        entry("password", &format!("ana:{PASSWORD}"), 31),
+    ];
     let request = set_acls(console, "/app/tree", &acl).await;
-    let plan = eventually("the whole subtree is mirrored", TIMEOUT, async || {
-        match console.plan_bulk(&request).await {
+    let plan = eventually(
+        "the whole subtree is mirrored",
+        TIMEOUT,
+        async || match console.plan_bulk(&request).await {
             Ok(plan) if plan.count == 1_051 => Ok(plan),
             other => Err(other.map(|plan| plan.count)),
-        }
-    })
+        },
+    )
     .await;
     let text = serde_json::to_string(&plan).unwrap();
     assert!(!text.contains(PASSWORD) && !text.contains(HASH), "{text}");
     let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
-    assert_eq!(console.plan_bulk(&lockout).await.unwrap_err().code, RefusalCode::NotAllowed);
+    assert_eq!(
+        console.plan_bulk(&lockout).await.unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
 
     // Another client replaces one ACL after the plan, and one at the last moment. The job is stopped in its first batch.
     let other_acl = [
@@ -131,10 +181,18 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let changed = ["/app/tree/node001048", "/app/tree/node001049"];
     client.set_acl(changed[0], &other_acl, None).await.unwrap();
     console.arm_failpoint("read_again", 1);
-    console.start_bulk(&plan.digest, &confirmation("1051", "stopped")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("1051", "stopped"))
+        .await
+        .unwrap();
     console.wait_for_failpoint().await;
     client.set_acl(changed[1], &other_acl, None).await.unwrap();
-    let stopping = console.post(&format!("/clusters/{CLUSTER}/bulk/{}/stop", plan.digest), &json!({})).await;
+    let stopping = console
+        .post(
+            &format!("/clusters/{CLUSTER}/bulk/{}/stop", plan.digest),
+            &json!({}),
+        )
+        .await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
     console.disarm_failpoint();
     let progress = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
@@ -146,24 +204,56 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     );
     assert_eq!((progress.changed, progress.failed), (2, 0));
     assert_eq!(count_user_acls(&client, "/app/tree").await, 998);
-    check_secrets(console, progress.results.iter().find_map(|result| result.audit_id.as_deref()).unwrap())
-        .await;
+    check_secrets(
+        console,
+        progress
+            .results
+            .iter()
+            .find_map(|result| result.audit_id.as_deref())
+            .unwrap(),
+    )
+    .await;
 
     let select = Selection::Job(SelectedJob { job: plan.digest });
-    let restored =
-        run_bulk(console, &BulkRequest { action: BulkAction::Restore {}, select }, "restore").await;
-    assert_eq!((restored.state, restored.done), (BulkState::Done, 1), "{:?}", restored.results);
+    let restored = run_bulk(
+        console,
+        &BulkRequest {
+            action: BulkAction::Restore {},
+            select,
+        },
+        "restore",
+    )
+    .await;
+    assert_eq!(
+        (restored.state, restored.done),
+        (BulkState::Done, 1),
+        "{:?}",
+        restored.results
+    );
     assert_eq!(count_user_acls(&client, "/app/tree").await, 0);
     for path in changed {
-        assert_eq!(client.get_acl(path).await.unwrap().0, other_acl, "{path} was not changed by the job");
+        assert_eq!(
+            client.get_acl(path).await.unwrap().0,
+            other_acl,
+            "{path} was not changed by the job"
+        );
     }
 
     let request = set_acls(console, "/app/tree", &acl).await;
     let complete = run_bulk(console, &request, "complete").await;
-    assert_eq!((complete.state, complete.done), (BulkState::Done, 1_051), "{:?}", complete.because);
+    assert_eq!(
+        (complete.state, complete.done),
+        (BulkState::Done, 1_051),
+        "{:?}",
+        complete.because
+    );
     assert_eq!(count_user_acls(&client, "/app/tree").await, 1_051);
     let stale = console.plan_bulk(&request).await.unwrap_err();
-    assert_eq!(stale.code, RefusalCode::Changed, "the ACL of the top znode has another version");
+    assert_eq!(
+        stale.code,
+        RefusalCode::Changed,
+        "the ACL of the top znode has another version"
+    );
 }
 
 /// There is no commit marker. The version of the ACL shows the outcome.
@@ -180,18 +270,28 @@ async fn interrupted_change_gets_an_outcome() {
         let plan = console.wait_for_plan(&action).await;
         console.arm_failpoint(point, 1);
         tokio::spawn(
-            console.execution_request(&plan.digest, &confirmation(&plan.confirm.expected, point)).send(),
+            console
+                .execution_request(&plan.digest, &confirmation(&plan.confirm.expected, point))
+                .send(),
         );
         console.wait_for_failpoint().await;
         console.crash().await;
         console.wait_until_live(TIMEOUT).await;
         let found = eventually("the outcome is known", TIMEOUT, async || {
             let items = console.audit().await.items;
-            let mut entries_of_path = items.iter().filter(|logged| logged.path.as_deref() == Some(&path));
-            entries_of_path.find_map(|logged| logged.outcome.clone()).ok_or(())
+            let mut entries_of_path = items
+                .iter()
+                .filter(|logged| logged.path.as_deref() == Some(&path));
+            entries_of_path
+                .find_map(|logged| logged.outcome.clone())
+                .ok_or(())
         })
         .await;
         assert_eq!(found, outcome);
-        assert_eq!(client.get_acl(&path).await.unwrap().0.len(), entries, "{point}");
+        assert_eq!(
+            client.get_acl(&path).await.unwrap().0.len(),
+            entries,
+            "{point}"
+        );
     }
 }

@@ -11,7 +11,9 @@ use zooscope_protocol::api::{AuditPhase, ExecuteRequest};
 use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
-    console.wait_for_lock(path, |lock| lock.held_by > 0 && lock.blocked == count).await
+    console
+        .wait_for_lock(path, |lock| lock.held_by > 0 && lock.blocked == count)
+        .await
 }
 
 #[tokio::test]
@@ -20,7 +22,9 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b"] {
-        kazoo.create_client(name, "Lock", "/r/lock", json!({})).await;
+        kazoo
+            .create_client(name, "Lock", "/r/lock", json!({}))
+            .await;
     }
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
@@ -32,9 +36,15 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     let refused = |action| async move { console.plan(&action).await.unwrap_err() };
     let problem = refused(release_action(&other)).await;
     assert_eq!((problem.status, problem.code), (409, RefusalCode::Changed));
-    assert_eq!(refused(release_action(waiter)).await.code, RefusalCode::NotHolder);
+    assert_eq!(
+        refused(release_action(waiter)).await.code,
+        RefusalCode::NotHolder
+    );
     other.path = ZnodePath::parse("/nowhere").unwrap();
-    assert_eq!(refused(release_action(&other)).await.code, RefusalCode::Changed);
+    assert_eq!(
+        refused(release_action(&other)).await.code,
+        RefusalCode::Changed
+    );
 
     let plan = console.plan(&release_action(holder)).await.unwrap();
     let refusal_after = |change: fn(&mut ExecuteRequest)| {
@@ -43,16 +53,30 @@ async fn stale_or_unconfirmed_plan_is_refused() {
         let digest = plan.digest.clone();
         async move { console.execute(&digest, &execute).await.unwrap_err().code }
     };
-    assert_eq!(refusal_after(|execute| execute.confirm = "00000000".into()).await, RefusalCode::NotConfirmed);
-    assert_eq!(refusal_after(|execute| execute.confirm.clear()).await, RefusalCode::NotConfirmed);
-    assert_eq!(refusal_after(|execute| execute.reason = "  ".into()).await, RefusalCode::NoReason);
+    assert_eq!(
+        refusal_after(|execute| execute.confirm = "00000000".into()).await,
+        RefusalCode::NotConfirmed
+    );
+    assert_eq!(
+        refusal_after(|execute| execute.confirm.clear()).await,
+        RefusalCode::NotConfirmed
+    );
+    assert_eq!(
+        refusal_after(|execute| execute.reason = "  ".into()).await,
+        RefusalCode::NoReason
+    );
     assert_eq!(
         refusal_after(|execute| execute.idempotency_key = "no/slash".into()).await,
         RefusalCode::BadRequest
     );
-    let unknown =
-        console.execute(&"0".repeat(64), &confirmation(&plan.confirm.expected, "x")).await.unwrap_err();
-    assert_eq!((unknown.status, unknown.code), (404, RefusalCode::UnknownPlan));
+    let unknown = console
+        .execute(&"0".repeat(64), &confirmation(&plan.confirm.expected, "x"))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (unknown.status, unknown.code),
+        (404, RefusalCode::UnknownPlan)
+    );
     assert_eq!(console.audit().await.items, [], "no action was started");
 
     // The holder releases during the review.
@@ -61,7 +85,10 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     matching_lock(console, &kazoo, "/r/lock").await;
     let late = console.execute_plan(&plan, "late").await.unwrap_err();
     assert_eq!((late.status, late.code), (409, RefusalCode::Changed));
-    assert_eq!(kazoo.report().await.get("b").unwrap().state, ObjectState::Holding);
+    assert_eq!(
+        kazoo.report().await.get("b").unwrap().state,
+        ObjectState::Holding
+    );
 }
 
 #[tokio::test]
@@ -70,11 +97,16 @@ async fn repeated_execution_returns_first_outcome() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b", "c"] {
-        kazoo.create_client(name, "Lock", "/once/lock", json!({})).await;
+        kazoo
+            .create_client(name, "Lock", "/once/lock", json!({}))
+            .await;
         kazoo.start_acquiring(name).await;
     }
     let lock = wait_for_waiters(console, "/once/lock", 2).await;
-    let plan = console.plan(&release_action(&lock.holders[0])).await.unwrap();
+    let plan = console
+        .plan(&release_action(&lock.holders[0]))
+        .await
+        .unwrap();
     let request = confirmation(&plan.confirm.expected, "once");
     let first = console.execute(&plan.digest, &request).await.unwrap();
     let again = console.execute(&plan.digest, &request).await.unwrap();
@@ -82,16 +114,27 @@ async fn repeated_execution_returns_first_outcome() {
     wait_for_waiters(console, "/once/lock", 1).await;
 
     let audit = console.audit().await.items;
-    let [outcome, intent] = audit.as_slice() else { panic!("{audit:#?}") };
-    assert_eq!((intent.phase, outcome.phase), (AuditPhase::Intent, AuditPhase::Outcome));
-    assert_eq!((&intent.audit_id, &outcome.audit_id), (&first.audit_id, &first.audit_id));
+    let [outcome, intent] = audit.as_slice() else {
+        panic!("{audit:#?}")
+    };
+    assert_eq!(
+        (intent.phase, outcome.phase),
+        (AuditPhase::Intent, AuditPhase::Outcome)
+    );
+    assert_eq!(
+        (&intent.audit_id, &outcome.audit_id),
+        (&first.audit_id, &first.audit_id)
+    );
     assert_eq!(intent.plan, Some(serde_json::to_value(&plan).unwrap()));
     assert_eq!(
         (intent.reason.as_deref(), outcome.outcome.as_deref()),
         (Some("requested by a test"), Some("done"))
     );
     let client = fixture.client().await;
-    let (marker, _) = client.get_data(&format!("/zooscope/ops/{}", first.audit_id)).await.unwrap();
+    let (marker, _) = client
+        .get_data(&format!("/zooscope/ops/{}", first.audit_id))
+        .await
+        .unwrap();
     assert_eq!(marker, b"committed");
 }
 
@@ -102,9 +145,10 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.connect_client("p").await;
-    for (object, kind, path, items) in
-        [("q", "Queue", "/q/plain", "/q/plain"), ("lq", "LockingQueue", "/q/locking", "/q/locking/entries")]
-    {
+    for (object, kind, path, items) in [
+        ("q", "Queue", "/q/plain", "/q/plain"),
+        ("lq", "LockingQueue", "/q/locking", "/q/locking/entries"),
+    ] {
         kazoo.create("p", object, kind, path, json!({})).await;
         for data in ["one", "two", "three"] {
             kazoo.put(object, data).await;
@@ -115,13 +159,37 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
         assert_eq!(stat.czxid, item.czxid.0);
         let (_, executed) = console.execute_action(&requeue_action(item)).await;
         let created = executed.created.unwrap();
-        assert!(client.check_stat(item.path.as_str()).await.unwrap().is_none(), "the old znode is deleted");
-        assert_eq!(client.get_data(created.as_str()).await.unwrap().0, data, "the same data");
-        assert_eq!(created.name().len(), item.name.len(), "the name has the same length");
+        assert!(
+            client
+                .check_stat(item.path.as_str())
+                .await
+                .unwrap()
+                .is_none(),
+            "the old znode is deleted"
+        );
+        assert_eq!(
+            client.get_data(created.as_str()).await.unwrap().0,
+            data,
+            "the same data"
+        );
+        assert_eq!(
+            created.name().len(),
+            item.name.len(),
+            "the name has the same length"
+        );
         // On a busy machine, the response is sent before the mirror shows the result.
         eventually("it is the last of three items", TIMEOUT, async || {
-            let paths: Vec<_> = console.items(path).await.into_iter().map(|item| item.path).collect();
-            if paths.len() == 3 && paths.last() == Some(&created) { Ok(()) } else { Err(paths) }
+            let paths: Vec<_> = console
+                .items(path)
+                .await
+                .into_iter()
+                .map(|item| item.path)
+                .collect();
+            if paths.len() == 3 && paths.last() == Some(&created) {
+                Ok(())
+            } else {
+                Err(paths)
+            }
         })
         .await;
         assert_eq!(kazoo.take(object).await, "two", "the next item is first");
@@ -129,7 +197,10 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
 
     let taken = eventually("the item is shown as taken", TIMEOUT, async || {
         let items = console.items("/q/locking").await;
-        items.into_iter().find(|item| item.taken_by.is_some()).ok_or(())
+        items
+            .into_iter()
+            .find(|item| item.taken_by.is_some())
+            .ok_or(())
     })
     .await;
     let problem = console.plan(&requeue_action(&taken)).await.unwrap_err();
@@ -142,7 +213,9 @@ async fn item_taken_after_planning_is_not_moved() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
-    kazoo.create_client("lq", "LockingQueue", "/race/queue", json!({})).await;
+    kazoo
+        .create_client("lq", "LockingQueue", "/race/queue", json!({}))
+        .await;
     kazoo.put("lq", "only").await;
     let items = console.wait_for_items("/race/queue", 1).await;
     let plan = console.plan(&requeue_action(&items[0])).await.unwrap();
@@ -169,7 +242,10 @@ async fn lost_reply_is_resolved_by_marker() {
     for round in 0..6_u64 {
         kazoo.put("q", &format!("item {round}")).await;
         zookeeper::wait_for_children(&client, "/lost", usize::try_from(round + 1).unwrap()).await;
-        let item = console.wait_for_items("/lost", usize::try_from(round + 1).unwrap()).await.remove(0);
+        let item = console
+            .wait_for_items("/lost", usize::try_from(round + 1).unwrap())
+            .await
+            .remove(0);
         console.wait_until_live(TIMEOUT).await;
         let plan = console.plan(&requeue_action(&item)).await.unwrap();
         let key = format!("lost-{round}");
@@ -180,12 +256,23 @@ async fn lost_reply_is_resolved_by_marker() {
             proxy.lose_next_reply();
         };
         let (result, ()) = tokio::join!(executing, cutting);
-        let exists = client.check_stat(item.path.as_str()).await.unwrap().is_some();
+        let exists = client
+            .check_stat(item.path.as_str())
+            .await
+            .unwrap()
+            .is_some();
         match result {
-            Ok(ExecutionResult { outcome: Outcome::Done, .. }) => {
+            Ok(ExecutionResult {
+                outcome: Outcome::Done,
+                ..
+            }) => {
                 assert!(!exists, "round {round}: the item was moved");
             }
-            Ok(ExecutionResult { outcome: Outcome::Refused, .. }) | Err(_) => {
+            Ok(ExecutionResult {
+                outcome: Outcome::Refused,
+                ..
+            })
+            | Err(_) => {
                 assert!(exists, "round {round}: the item was not moved");
             }
             Ok(unknown) => panic!("round {round}: the outcome is known: {unknown:?}"),
@@ -194,9 +281,15 @@ async fn lost_reply_is_resolved_by_marker() {
         console.wait_until_live(TIMEOUT).await;
     }
     let audit = console.audit().await.items;
-    let is_open =
-        |id: &str| !audit.iter().any(|entry| entry.audit_id == id && entry.phase == AuditPhase::Outcome);
-    assert!(audit.iter().all(|entry| !is_open(&entry.audit_id)), "every intent has an outcome");
+    let is_open = |id: &str| {
+        !audit
+            .iter()
+            .any(|entry| entry.audit_id == id && entry.phase == AuditPhase::Outcome)
+    };
+    assert!(
+        audit.iter().all(|entry| !is_open(&entry.audit_id)),
+        "every intent has an outcome"
+    );
 }
 
 #[tokio::test]
@@ -206,20 +299,31 @@ async fn read_only_or_stale_console_refuses_actions() {
     kazoo.hold_lock("a", "/ro/lock").await;
     let lock = wait_for_waiters(&fixture.console, "/ro/lock", 0).await;
     let action = release_action(&lock.holders[0]);
-    let read_only =
-        Console::start_with(&[&format!("test={}", fixture.zookeeper.connect())], &["--read-only"]).await;
+    let read_only = Console::start_with(
+        &[&format!("test={}", fixture.zookeeper.connect())],
+        &["--read-only"],
+    )
+    .await;
     read_only.wait_until_live(TIMEOUT).await;
     let problem = read_only.plan(&action).await.unwrap_err();
     assert_eq!((problem.status, problem.code), (403, RefusalCode::ReadOnly));
 
     let plan = fixture.console.plan(&action).await.unwrap();
     fixture.zookeeper.pause().unwrap();
-    eventually("the console is stale", TIMEOUT / 2, async || match fixture.console.plan(&action).await {
+    eventually("the console is stale", TIMEOUT / 2, async || match fixture
+        .console
+        .plan(&action)
+        .await
+    {
         Err(problem) if problem.code == RefusalCode::NotLive => Ok(()),
         other => Err(other),
     })
     .await;
-    let problem = fixture.console.execute_plan(&plan, "stale").await.unwrap_err();
+    let problem = fixture
+        .console
+        .execute_plan(&plan, "stale")
+        .await
+        .unwrap_err();
     assert_eq!((problem.status, problem.code), (503, RefusalCode::NotLive));
     fixture.zookeeper.resume().unwrap();
 }

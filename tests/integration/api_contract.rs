@@ -4,13 +4,22 @@ use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 
 fn keys(value: &Value) -> Vec<&str> {
-    value.as_object().unwrap().keys().map(String::as_str).collect()
+    value
+        .as_object()
+        .unwrap()
+        .keys()
+        .map(String::as_str)
+        .collect()
 }
 
 #[track_caller]
 fn assert_has(value: &Value, expected: &str) {
     for key in expected.split_whitespace() {
-        assert!(value.get(key).is_some(), "`{key}` is missing in {:?}", keys(value));
+        assert!(
+            value.get(key).is_some(),
+            "`{key}` is missing in {:?}",
+            keys(value)
+        );
     }
 }
 
@@ -20,11 +29,15 @@ async fn bodies_match_api_contract() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b"] {
-        kazoo.create_client(name, "Lock", "/app/lock", json!({})).await;
+        kazoo
+            .create_client(name, "Lock", "/app/lock", json!({}))
+            .await;
     }
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
-    kazoo.create("a", "q", "Queue", "/app/queue", json!({})).await;
+    kazoo
+        .create("a", "q", "Queue", "/app/queue", json!({}))
+        .await;
     kazoo.put("q", "hello").await;
     let get = async |path: &str| console.get_json::<Value>(path).await;
     let lock = eventually("both are shown", TIMEOUT, async || {
@@ -45,7 +58,10 @@ async fn bodies_match_api_contract() {
         (&json!("/app/lock"), &json!("mutex"), &json!("certain"))
     );
     assert!(
-        lock["recipe"].as_array().unwrap().contains(&json!("kazoo.Lock")),
+        lock["recipe"]
+            .as_array()
+            .unwrap()
+            .contains(&json!("kazoo.Lock")),
         "several libraries share this layout"
     );
     assert!(lock["held_ms"].is_u64() && lock["longest_wait_ms"].is_u64());
@@ -59,26 +75,38 @@ async fn bodies_match_api_contract() {
         (&json!("exclusive"), &json!("holding"), &json!("waiting"))
     );
     assert!(
-        holder["session"].as_str().is_some_and(|session| session.starts_with("0x") && session.len() == 18)
+        holder["session"]
+            .as_str()
+            .is_some_and(|session| session.starts_with("0x") && session.len() == 18)
     );
     assert!(
-        holder["czxid"].as_str().is_some_and(|czxid| czxid.parse::<i64>().is_ok()),
+        holder["czxid"]
+            .as_str()
+            .is_some_and(|czxid| czxid.parse::<i64>().is_ok()),
         "zxids are decimal strings"
     );
     assert!(
-        holder["created"].as_str().is_some_and(|time| time.ends_with('Z') && time.contains('T')),
+        holder["created"]
+            .as_str()
+            .is_some_and(|time| time.ends_with('Z') && time.contains('T')),
         "RFC 3339"
     );
     assert_eq!(waiter["waits_for"], holder["path"]);
 
     let clusters = get("/clusters").await;
-    assert_has(&clusters[0], "name connect status server_version session znodes revision stale_ms error");
+    assert_has(
+        &clusters[0],
+        "name connect status server_version session znodes revision stale_ms error",
+    );
     let queue = get("/clusters/test/queues/at?path=/app/queue").await;
     assert_has(
         &queue,
         "path kind recipe confidence depth in_flight oldest_ms in_rate out_rate consumers findings",
     );
-    assert_eq!((&queue["recipe"], &queue["depth"]), (&json!("kazoo.Queue"), &json!(1)));
+    assert_eq!(
+        (&queue["recipe"], &queue["depth"]),
+        (&json!("kazoo.Queue"), &json!(1))
+    );
     let items = get("/clusters/test/queues/items?path=/app/queue").await;
     assert_has(
         &items["items"][0],
@@ -91,29 +119,55 @@ async fn bodies_match_api_contract() {
         &node["stat"],
         "czxid mzxid ctime mtime version cversion aversion ephemeralOwner dataLength numChildren pzxid",
     );
-    assert_eq!(node["acl"][0], json!({"scheme": "world", "id": "anyone", "permissions": 31}));
+    assert_eq!(
+        node["acl"][0],
+        json!({"scheme": "world", "id": "anyone", "permissions": 31})
+    );
     let children = get("/clusters/test/children?path=/app&sort=descendants&values=true").await;
     assert_has(&children, "revision total items next sort");
-    assert_has(&children["items"][0], "name created version data_length descendants subtree_bytes value");
+    assert_has(
+        &children["items"][0],
+        "name created version data_length descendants subtree_bytes value",
+    );
     let search = get("/clusters/test/search?q=data:hello").await;
-    assert_has(&search, "items searched truncated read read_bytes total next");
+    assert_has(
+        &search,
+        "items searched truncated read read_bytes total next",
+    );
     assert_has(&search["items"][0], "path name data size changed");
-    assert_eq!(search["items"][0]["data"], json!({"before": "", "matched": "hello", "after": ""}));
+    assert_eq!(
+        search["items"][0]["data"],
+        json!({"before": "", "matched": "hello", "after": ""})
+    );
     let events = get("/clusters/test/events").await;
     assert_has(&events, "events dropped newest");
-    assert_has(&events["events"][0], "seq at kind path zxid previous_zxid note");
-    let timeline: Value = console.wait_for_json("/clusters/test/history/lock?path=/app/lock", |_| true).await;
+    assert_has(
+        &events["events"][0],
+        "seq at kind path zxid previous_zxid note",
+    );
+    let timeline: Value = console
+        .wait_for_json("/clusters/test/history/lock?path=/app/lock", |_| true)
+        .await;
     assert_has(&timeline, "path from to contenders left_out gaps durations");
     assert_has(
         &timeline["contenders"][0],
         "name mode session identity client joined acquired ended end observed",
     );
-    assert_has(&get("/clusters/test/history").await, "since bytes dropped gaps");
-    assert_has(&get("/clusters/test/history/step?to=previous&at=2026-01-31T12:00:00Z").await, "at");
+    assert_has(
+        &get("/clusters/test/history").await,
+        "since bytes dropped gaps",
+    );
+    assert_has(
+        &get("/clusters/test/history/step?to=previous&at=2026-01-31T12:00:00Z").await,
+        "at",
+    );
     assert!(get("/clusters/test/deadlocks").await.is_array());
     let contention = get("/clusters/test/history/contention").await;
     assert_has(&contention, "from to column_ms total rows left_out gaps");
-    assert!(contention["total"].as_array().unwrap().len() >= 60, "one hour in minutes");
+    assert!(
+        contention["total"].as_array().unwrap().len() >= 60,
+        "one hour in minutes"
+    );
     assert_has(&get("/clusters/test/incidents").await, "open items next");
     assert_has(&get("/session").await, "name role read_only");
     assert_has(&get("/audit").await, "items next");
@@ -124,7 +178,10 @@ async fn bodies_match_api_contract() {
     let digest = plan["digest"].as_str().unwrap();
     let confirm = &plan["confirm"]["expected"];
     let body = json!({"reason": "contract", "idempotency_key": "contract", "confirm": confirm});
-    let executed: Value = console.post(&format!("/clusters/test/plans/{digest}/execute"), &body).await.json();
+    let executed: Value = console
+        .post(&format!("/clusters/test/plans/{digest}/execute"), &body)
+        .await
+        .json();
     assert_has(&executed, "outcome revision audit_id created");
     assert_eq!(executed["outcome"], "done");
 }
@@ -138,21 +195,32 @@ async fn pages_are_stable_while_rows_change() {
     let names = async |after: &str, limit: u32| {
         let page: Value = fixture
             .console
-            .get_json(&format!("/clusters/test/children?path=/paged&limit={limit}{after}"))
+            .get_json(&format!(
+                "/clusters/test/children?path=/paged&limit={limit}{after}"
+            ))
             .await;
         let rows = page["items"].as_array().unwrap().iter();
-        let names: Vec<String> = rows.map(|row| row["name"].as_str().unwrap().to_owned()).collect();
+        let names: Vec<String> = rows
+            .map(|row| row["name"].as_str().unwrap().to_owned())
+            .collect();
         (names, page["next"].as_str().map(str::to_owned))
     };
     let (first, next) = names("", 40).await;
     let next = next.unwrap();
     assert_eq!((first.len(), first.last()), (40, Some(&next)));
     // Delete the row of the cursor, and add one before it.
-    client.delete(&format!("/paged/{next}"), None).await.unwrap();
+    client
+        .delete(&format!("/paged/{next}"), None)
+        .await
+        .unwrap();
     zookeeper::put(&client, "/paged/a-newcomer", b"").await;
     eventually("the changes are mirrored", TIMEOUT, async || {
         let (names, _) = names("", 1_000).await;
-        if names[0] == "a-newcomer" && !names.contains(&next) { Ok(()) } else { Err(names[0].clone()) }
+        if names[0] == "a-newcomer" && !names.contains(&next) {
+            Ok(())
+        } else {
+            Err(names[0].clone())
+        }
     })
     .await;
     let (second, _) = names(&format!("&after={next}"), 1_000).await;

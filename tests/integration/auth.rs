@@ -23,12 +23,18 @@ async fn sign_out_ends_session_and_stream() {
     let console = start_without_zookeeper("").await;
     let method: LoginMethod = console.get_json("/login").await;
     assert_eq!((method.mode, method.start), (AuthMode::Static, None));
-    assert_eq!(console.get("/session").await.problem().code, RefusalCode::NotSignedIn);
+    assert_eq!(
+        console.get("/session").await.problem().code,
+        RefusalCode::NotSignedIn
+    );
 
     // Wrong passwords and unknown names get the same reply.
     let wrong = console.try_sign_in("ann", "wrong").await.unwrap_err();
     let nobody = console.try_sign_in("nobody", "wrong").await.unwrap_err();
-    assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
+    assert_eq!(
+        (wrong.status, wrong.problem().code),
+        (401, RefusalCode::BadLogin)
+    );
     assert_eq!((wrong.text, wrong.status), (nobody.text, nobody.status));
     assert!(session_cookie(&console.try_sign_in("ann", "").await.unwrap_err()).is_none());
 
@@ -37,14 +43,30 @@ async fn sign_out_ends_session_and_stream() {
     for part in ["HttpOnly", "SameSite=Strict", "Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
     }
-    assert!(!cookie.contains("Domain") && cookie.starts_with("zooscope-"), "{cookie}");
+    assert!(
+        !cookie.contains("Domain") && cookie.starts_with("zooscope-"),
+        "{cookie}"
+    );
     let session: UserBody = reply.json();
-    assert_eq!((session.name.as_str(), session.subject.as_str()), ("ann", "local:ann"));
-    assert_eq!((session.role, session.mode, session.approver), (Role::Operator, AuthMode::Static, false));
-    assert!(ann.get_json::<UserBody>("/session").await.proved_ms.is_some());
+    assert_eq!(
+        (session.name.as_str(), session.subject.as_str()),
+        ("ann", "local:ann")
+    );
+    assert_eq!(
+        (session.role, session.mode, session.approver),
+        (Role::Operator, AuthMode::Static, false)
+    );
+    assert!(
+        ann.get_json::<UserBody>("/session")
+            .await
+            .proved_ms
+            .is_some()
+    );
 
     // Signing in replaces the old session.
-    let again = ann.post("/login", &json!({"user": "ann", "password": PASSWORD})).await;
+    let again = ann
+        .post("/login", &json!({"user": "ann", "password": PASSWORD}))
+        .await;
     let new_cookie = session_cookie(&again).unwrap().to_owned();
     assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401);
@@ -56,8 +78,16 @@ async fn sign_out_ends_session_and_stream() {
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
     let code = ann.get("/session").await.problem().code;
-    assert_eq!(code, RefusalCode::NotSignedIn, "the old session id is invalid");
-    assert!(ann.try_stream(Codec::Json, Some(&console.url(""))).await.is_err());
+    assert_eq!(
+        code,
+        RefusalCode::NotSignedIn,
+        "the old session id is invalid"
+    );
+    assert!(
+        ann.try_stream(Codec::Json, Some(&console.url("")))
+            .await
+            .is_err()
+    );
     assert!(
         !console.log().contains(PASSWORD) && !console.log().contains(&new_cookie[10..]),
         "no secret is logged"
@@ -68,13 +98,24 @@ async fn sign_out_ends_session_and_stream() {
 async fn step_up_replaces_session() {
     let console = start_without_zookeeper("").await;
     let ann = console.sign_in("ann").await;
-    let wrong = ann.post("/session/step-up", &json!({"password": "wrong"})).await;
-    assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
-    let reply = ann.post("/session/step-up", &json!({"password": PASSWORD})).await;
+    let wrong = ann
+        .post("/session/step-up", &json!({"password": "wrong"}))
+        .await;
+    assert_eq!(
+        (wrong.status, wrong.problem().code),
+        (401, RefusalCode::BadLogin)
+    );
+    let reply = ann
+        .post("/session/step-up", &json!({"password": PASSWORD}))
+        .await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     let new_cookie = session_cookie(&reply).unwrap();
     assert_ne!(new_cookie, ann.cookie());
-    assert_eq!(ann.get("/session").await.status, 401, "the old session id is invalid");
+    assert_eq!(
+        ann.get("/session").await.status,
+        401,
+        "the old session id is invalid"
+    );
     let session: UserBody = console.with_cookie(new_cookie).get_json("/session").await;
     assert!(session.proved_ms.unwrap() < 5_000 && session.subject == "local:ann");
 }
@@ -89,7 +130,13 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
             statuses.push(console.try_sign_in(name, "wrong").await.unwrap_err().status);
         }
         // Even the right password is refused while the throttle is active.
-        statuses.push(console.try_sign_in(name, PASSWORD).await.unwrap_err().status);
+        statuses.push(
+            console
+                .try_sign_in(name, PASSWORD)
+                .await
+                .unwrap_err()
+                .status,
+        );
         sequences.push(statuses);
     }
     assert_eq!(sequences[0], sequences[1]);
@@ -98,9 +145,18 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
     // Other users are not affected.
     console.sign_in("ann").await;
     // Neither is the same user at another address.
-    let elsewhere = harness::http_builder().local_address(Some([127, 0, 0, 2].into())).build().unwrap();
-    let request = elsewhere.post(console.url("/api/v1/login")).headers(console.site_headers());
-    let reply = request.json(&json!({"user": "vic", "password": PASSWORD})).send().await.unwrap();
+    let elsewhere = harness::http_builder()
+        .local_address(Some([127, 0, 0, 2].into()))
+        .build()
+        .unwrap();
+    let request = elsewhere
+        .post(console.url("/api/v1/login"))
+        .headers(console.site_headers());
+    let reply = request
+        .json(&json!({"user": "vic", "password": PASSWORD}))
+        .send()
+        .await
+        .unwrap();
     assert_eq!(reply.status(), 200);
 }
 
@@ -119,14 +175,24 @@ async fn token_with_cookie_is_refused() {
     let ann = console.sign_in("ann").await;
     let both = console.with_headers(&[("authorization", &bearer), ("cookie", ann.cookie())]);
     assert_eq!(both.get("/session").await.status, 401);
-    for wrong in ["Bearer ", "Bearer zst-0123456789abcdef0123456789abcdeg", "Basic YW5uOng=", token] {
+    for wrong in [
+        "Bearer ",
+        "Bearer zst-0123456789abcdef0123456789abcdeg",
+        "Basic YW5uOng=",
+        token,
+    ] {
         let wrong = console.with_headers(&[("authorization", wrong)]);
         assert_eq!(wrong.get("/session").await.status, 401);
     }
     // Programs may connect without an Origin.
     assert!(ci.try_stream(Codec::Json, None).await.is_ok());
-    let frozen = ci.post("/freeze", &json!({"on": true, "reason": "a test"})).await;
-    assert_eq!((frozen.status, frozen.problem().code), (403, RefusalCode::Forbidden));
+    let frozen = ci
+        .post("/freeze", &json!({"on": true, "reason": "a test"}))
+        .await;
+    assert_eq!(
+        (frozen.status, frozen.problem().code),
+        (403, RefusalCode::Forbidden)
+    );
     assert!(!console.log().contains(token), "no secret is logged");
 }
 
@@ -142,10 +208,16 @@ async fn only_trusted_proxy_names_user() {
     );
     let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let secret = ("x-proxy-secret", "0123456789abcdef");
-    let (user, groups) = (("x-forwarded-user", "ann"), ("x-forwarded-groups", "staff, sre"));
+    let (user, groups) = (
+        ("x-forwarded-user", "ann"),
+        ("x-forwarded-groups", "staff, sre"),
+    );
     let ann = console.with_headers(&[secret, user, groups, ("x-forwarded-for", "203.0.113.7")]);
     let session: UserBody = ann.get_json("/session").await;
-    assert_eq!((session.subject.as_str(), session.role), ("proxy:ann", Role::Operator));
+    assert_eq!(
+        (session.subject.as_str(), session.role),
+        ("proxy:ann", Role::Operator)
+    );
     assert!(session.approver && session.mode == AuthMode::Proxy);
     for wrong in [
         vec![],
@@ -154,11 +226,22 @@ async fn only_trusted_proxy_names_user() {
         vec![secret, groups],
         vec![secret, user, groups, ("x_forwarded_user", "root")],
     ] {
-        let code = console.with_headers(&wrong).get("/session").await.problem().code;
+        let code = console
+            .with_headers(&wrong)
+            .get("/session")
+            .await
+            .problem()
+            .code;
         assert_eq!(code, RefusalCode::NotSignedIn, "{wrong:?}");
     }
-    let nobody = console.with_headers(&[secret, user, ("x-forwarded-groups", "staff")]).get("/session").await;
-    assert_eq!((nobody.status, nobody.problem().code), (403, RefusalCode::Forbidden));
+    let nobody = console
+        .with_headers(&[secret, user, ("x-forwarded-groups", "staff")])
+        .get("/session")
+        .await;
+    assert_eq!(
+        (nobody.status, nobody.problem().code),
+        (403, RefusalCode::Forbidden)
+    );
     let method: LoginMethod = console.get_json("/login").await;
     assert_eq!(method.mode, AuthMode::Proxy);
 }
@@ -174,10 +257,15 @@ async fn user_lists_and_ends_own_sessions() {
     assert!(listed[0].current, "most recently used first");
     for session in &listed {
         assert!(
-            session.address.is_loopback() && session.age_ms < 60_000 && session.unused_ms <= session.age_ms,
+            session.address.is_loopback()
+                && session.age_ms < 60_000
+                && session.unused_ms <= session.age_ms,
             "{session:?}"
         );
-        assert!((14 * 60_000..=15 * 60_000).contains(&session.left_ms), "{session:?}");
+        assert!(
+            (14 * 60_000..=15 * 60_000).contains(&session.left_ms),
+            "{session:?}"
+        );
         for user in [&current, &lost, &third] {
             let cookie = user.cookie();
             assert!(!cookie.contains(&session.id), "the id is not the cookie");
@@ -188,40 +276,84 @@ async fn user_lists_and_ends_own_sessions() {
     }
 
     // Nobody can end sessions of others, or learn whether an id exists.
-    let existing = bob.post(&format!("/sign-ins/{}/end", listed[1].id), &json!({})).await;
+    let existing = bob
+        .post(&format!("/sign-ins/{}/end", listed[1].id), &json!({}))
+        .await;
     let unknown = bob.post("/sign-ins/nowhere/end", &json!({})).await;
     assert_eq!((existing.status, &existing.text), (404, &unknown.text));
-    assert_eq!((lost.get("/session").await.status, third.get("/session").await.status), (200, 200));
+    assert_eq!(
+        (
+            lost.get("/session").await.status,
+            third.get("/session").await.status
+        ),
+        (200, 200)
+    );
 
     let sessions: Vec<SignInSession> = lost.get_json("/sign-ins").await;
     let id = &sessions.iter().find(|session| session.current).unwrap().id;
     let mut stream = lost.stream(Codec::Json).await;
     stream.load(View::Overview).await;
     let end = format!("/sign-ins/{id}/end");
-    let forged =
-        current.request("POST", &end).header("origin", "http://evil.example").header("x-zooscope", "1");
-    assert_eq!(console.send(forged).await.status, 403, "not from another origin");
+    let forged = current
+        .request("POST", &end)
+        .header("origin", "http://evil.example")
+        .header("x-zooscope", "1");
+    assert_eq!(
+        console.send(forged).await.status,
+        403,
+        "not from another origin"
+    );
     assert_eq!(current.post(&end, &json!({})).await.status, 204);
     stream.wait_until_closed(Duration::from_secs(5)).await;
     assert_eq!(lost.get("/session").await.status, 401);
-    assert_eq!(current.post(&end, &json!({})).await.status, 404, "it has ended already");
+    assert_eq!(
+        current.post(&end, &json!({})).await.status,
+        404,
+        "it has ended already"
+    );
 
-    assert_eq!(current.post("/sign-ins/end-others", &json!({})).await.status, 204);
+    assert_eq!(
+        current
+            .post("/sign-ins/end-others", &json!({}))
+            .await
+            .status,
+        204
+    );
     assert_eq!(third.get("/session").await.status, 401);
-    assert_eq!((current.get("/session").await.status, bob.get("/session").await.status), (200, 200));
-    assert_eq!(current.get_json::<Vec<SignInSession>>("/sign-ins").await.len(), 1);
+    assert_eq!(
+        (
+            current.get("/session").await.status,
+            bob.get("/session").await.status
+        ),
+        (200, 200)
+    );
+    assert_eq!(
+        current
+            .get_json::<Vec<SignInSession>>("/sign-ins")
+            .await
+            .len(),
+        1
+    );
     let audit = bob.get("/audit?kind=sign_out").await.text;
-    assert_eq!(audit.matches("ended 1 of their own sessions").count(), 2, "{audit}");
+    assert_eq!(
+        audit.matches("ended 1 of their own sessions").count(),
+        2,
+        "{audit}"
+    );
 }
 
 #[tokio::test]
 async fn user_idle_timeout_overrides_default() {
-    let display = users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
+    let display =
+        users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
     let console = start_without_zookeeper(&format!("{display}idle = '7h'\n")).await;
     let minutes_left = async |name: &str| {
         let user = console.sign_in(name).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
     assert!((6 * 60..=7 * 60).contains(&minutes_left("wall").await));
-    assert!((13..=15).contains(&minutes_left("vic").await), "other users have the default");
+    assert!(
+        (13..=15).contains(&minutes_left("vic").await),
+        "other users have the default"
+    );
 }

@@ -28,42 +28,138 @@ async fn invalid_urls_are_refused_with_codes() {
         ("/nowhere", 404, RefusalCode::NotFound),
         ("/clusters/nobody/locks", 404, RefusalCode::UnknownCluster),
         ("/clusters/nobody/stream", 404, RefusalCode::UnknownCluster),
-        ("/clusters/test/children?path=app", 400, RefusalCode::BadPath),
+        (
+            "/clusters/test/children?path=app",
+            400,
+            RefusalCode::BadPath,
+        ),
         ("/clusters/test/children?path=", 400, RefusalCode::BadPath),
-        ("/clusters/test/children?path=/a/../b", 400, RefusalCode::BadPath),
-        ("/clusters/test/children?path=/a//b", 400, RefusalCode::BadPath),
-        ("/clusters/test/children?path=/a%00b", 400, RefusalCode::BadPath),
-        ("/clusters/test/children?path=/%ff", 400, RefusalCode::BadPath),
+        (
+            "/clusters/test/children?path=/a/../b",
+            400,
+            RefusalCode::BadPath,
+        ),
+        (
+            "/clusters/test/children?path=/a//b",
+            400,
+            RefusalCode::BadPath,
+        ),
+        (
+            "/clusters/test/children?path=/a%00b",
+            400,
+            RefusalCode::BadPath,
+        ),
+        (
+            "/clusters/test/children?path=/%ff",
+            400,
+            RefusalCode::BadPath,
+        ),
         ("/clusters/test/children", 400, RefusalCode::BadRequest),
-        ("/clusters/test/children?path=/&limit=0", 400, RefusalCode::BadRequest),
-        ("/clusters/test/children?path=/&limit=-1", 400, RefusalCode::BadRequest),
-        ("/clusters/test/children?path=/&limit=99999999999999999999", 400, RefusalCode::BadRequest),
-        ("/clusters/test/children?path=/nowhere", 404, RefusalCode::NoNode),
-        ("/clusters/test/node?path=/nowhere", 404, RefusalCode::NoNode),
-        ("/clusters/test/node/data?path=/nowhere", 404, RefusalCode::NoNode),
-        ("/clusters/test/export?path=/nowhere", 404, RefusalCode::NoNode),
+        (
+            "/clusters/test/children?path=/&limit=0",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/children?path=/&limit=-1",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/children?path=/&limit=99999999999999999999",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/children?path=/nowhere",
+            404,
+            RefusalCode::NoNode,
+        ),
+        (
+            "/clusters/test/node?path=/nowhere",
+            404,
+            RefusalCode::NoNode,
+        ),
+        (
+            "/clusters/test/node/data?path=/nowhere",
+            404,
+            RefusalCode::NoNode,
+        ),
+        (
+            "/clusters/test/export?path=/nowhere",
+            404,
+            RefusalCode::NoNode,
+        ),
         ("/clusters/test/locks/at?path=/", 404, RefusalCode::NoLock),
         ("/clusters/test/queues/at?path=/", 404, RefusalCode::NoQueue),
-        ("/clusters/test/queues/items?path=/", 404, RefusalCode::NoQueue),
-        ("/clusters/test/locks?sort=sideways", 400, RefusalCode::BadRequest),
-        ("/clusters/test/locks?unknown=1", 400, RefusalCode::BadRequest),
+        (
+            "/clusters/test/queues/items?path=/",
+            404,
+            RefusalCode::NoQueue,
+        ),
+        (
+            "/clusters/test/locks?sort=sideways",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/locks?unknown=1",
+            400,
+            RefusalCode::BadRequest,
+        ),
         ("/clusters/test/search", 400, RefusalCode::BadRequest),
-        ("/clusters/test/search?q=x&after=x", 400, RefusalCode::BadPath),
-        ("/clusters/test/events?after=never", 400, RefusalCode::BadRequest),
-        ("/clusters/test/history/contention?from=yesterday", 400, RefusalCode::BadRequest),
+        (
+            "/clusters/test/search?q=x&after=x",
+            400,
+            RefusalCode::BadPath,
+        ),
+        (
+            "/clusters/test/events?after=never",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/history/contention?from=yesterday",
+            400,
+            RefusalCode::BadRequest,
+        ),
         (
             "/clusters/test/history/contention?from=2026-01-02T00:00:00Z&to=2026-01-01T00:00:00Z",
             400,
             RefusalCode::BadRequest,
         ),
-        ("/clusters/test/incidents?path=locks", 400, RefusalCode::BadPath),
+        (
+            "/clusters/test/incidents?path=locks",
+            400,
+            RefusalCode::BadPath,
+        ),
         ("/clusters/test/incidents/0", 404, RefusalCode::NotFound),
         ("/clusters/test/incidents/first", 404, RefusalCode::NotFound),
-        ("/clusters/test/locks?at=2001-01-31T12:00:00Z", 404, RefusalCode::BeforeHistory),
-        ("/clusters/test/locks?at=9001-01-31T12:00:00Z", 400, RefusalCode::BadRequest),
-        ("/clusters/test/waits?at=yesterday", 400, RefusalCode::BadRequest),
-        ("/clusters/test/history/step?to=next", 400, RefusalCode::BadRequest),
-        ("/clusters/test/history/lock?path=/nowhere", 404, RefusalCode::NoLock),
+        (
+            "/clusters/test/locks?at=2001-01-31T12:00:00Z",
+            404,
+            RefusalCode::BeforeHistory,
+        ),
+        (
+            "/clusters/test/locks?at=9001-01-31T12:00:00Z",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/waits?at=yesterday",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/history/step?to=next",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        (
+            "/clusters/test/history/lock?path=/nowhere",
+            404,
+            RefusalCode::NoLock,
+        ),
         (
             "/clusters/test/history/lock?path=/&to=9001-01-31T12:00:00Z&from=9001-01-31T12:00:00Z",
             400,
@@ -73,7 +169,12 @@ async fn invalid_urls_are_refused_with_codes() {
     ] {
         let reply = console.get(path).await;
         // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is invalid in a path.
-        assert_eq!((reply.status, reply.problem().code), (status, code), "{path}: {}", reply.text);
+        assert_eq!(
+            (reply.status, reply.problem().code),
+            (status, code),
+            "{path}: {}",
+            reply.text
+        );
     }
     let reply = console.get(&long).await;
     assert!((400..500).contains(&reply.status), "{}", reply.status);
@@ -85,8 +186,12 @@ async fn invalid_bodies_are_refused_with_codes() {
     let Fixture { console, .. } = FIXTURE.get().await;
     let plans = "/clusters/test/plans";
     let send = async |body: Vec<u8>, kind: &str| {
-        let request = console.request("POST", plans).headers(console.site_headers());
-        console.send(request.header("content-type", kind).body(body)).await
+        let request = console
+            .request("POST", plans)
+            .headers(console.site_headers());
+        console
+            .send(request.header("content-type", kind).body(body))
+            .await
     };
     let action_with = |key: &str, value: Value| {
         let mut action = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
@@ -99,26 +204,67 @@ async fn invalid_bodies_are_refused_with_codes() {
         (b"null".to_vec(), 400, RefusalCode::BadBody),
         (b"[1,2]".to_vec(), 400, RefusalCode::BadBody),
         (b"\xff\xfe".to_vec(), 400, RefusalCode::BadBody),
-        (action_with("type", json!("explode")), 400, RefusalCode::BadBody),
+        (
+            action_with("type", json!("explode")),
+            400,
+            RefusalCode::BadBody,
+        ),
         (action_with("path", json!("a")), 400, RefusalCode::BadBody),
-        (action_with("path", json!("/a/../b")), 400, RefusalCode::BadBody),
-        (action_with("path", json!("/a\u{0}b")), 400, RefusalCode::BadBody),
+        (
+            action_with("path", json!("/a/../b")),
+            400,
+            RefusalCode::BadBody,
+        ),
+        (
+            action_with("path", json!("/a\u{0}b")),
+            400,
+            RefusalCode::BadBody,
+        ),
         (action_with("czxid", json!(1)), 400, RefusalCode::BadBody),
-        (action_with("version", json!("0")), 400, RefusalCode::BadBody),
-        (action_with("session", json!("12")), 400, RefusalCode::BadBody),
+        (
+            action_with("version", json!("0")),
+            400,
+            RefusalCode::BadBody,
+        ),
+        (
+            action_with("session", json!("12")),
+            400,
+            RefusalCode::BadBody,
+        ),
         (action_with("more", json!(1)), 400, RefusalCode::BadBody),
-        (action_with("path", json!("/nowhere")), 409, RefusalCode::Changed),
+        (
+            action_with("path", json!("/nowhere")),
+            409,
+            RefusalCode::Changed,
+        ),
         (vec![b'['; 1_000_000], 400, RefusalCode::BadBody),
         (vec![b'a'; 5 * 1024 * 1024], 413, RefusalCode::TooLarge),
     ] {
         let reply = send(body.clone(), "application/json").await;
         let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
-        assert_eq!((reply.status, reply.problem().code), (status, code), "{shown}: {}", reply.text);
+        assert_eq!(
+            (reply.status, reply.problem().code),
+            (status, code),
+            "{shown}: {}",
+            reply.text
+        );
     }
     let reply = send(action_with("czxid", json!("1")), "text/plain").await;
-    assert_eq!((reply.status, reply.problem().code), (415, RefusalCode::BadMediaType));
-    let reply = console.send(console.request("PUT", plans).headers(console.site_headers())).await;
-    assert_eq!((reply.status, reply.problem().code), (405, RefusalCode::BadMethod));
+    assert_eq!(
+        (reply.status, reply.problem().code),
+        (415, RefusalCode::BadMediaType)
+    );
+    let reply = console
+        .send(
+            console
+                .request("PUT", plans)
+                .headers(console.site_headers()),
+        )
+        .await;
+    assert_eq!(
+        (reply.status, reply.problem().code),
+        (405, RefusalCode::BadMethod)
+    );
     assert_unharmed(console).await;
 }
 
@@ -128,28 +274,58 @@ async fn cross_origin_requests_are_refused() {
     let body = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
     let post = |headers: &[(&str, &str)]| {
         let request = console.request("POST", "/clusters/test/plans").json(&body);
-        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
+        headers.iter().fold(request, |request, (name, value)| {
+            request.header(*name, *value)
+        })
     };
     let origin = console.url("");
     let assert_refused = |request| async move {
         let reply = console.send(request).await;
-        assert_eq!((reply.status, reply.problem().code), (403, RefusalCode::ForeignRequest));
+        assert_eq!(
+            (reply.status, reply.problem().code),
+            (403, RefusalCode::ForeignRequest)
+        );
     };
     assert_refused(post(&[])).await;
     assert_refused(post(&[("x-zooscope", "1")])).await;
     assert_refused(post(&[("origin", &origin)])).await;
-    assert_refused(post(&[("origin", "http://evil.example"), ("x-zooscope", "1")])).await;
+    assert_refused(post(&[
+        ("origin", "http://evil.example"),
+        ("x-zooscope", "1"),
+    ]))
+    .await;
     assert_refused(post(&[("origin", "null"), ("x-zooscope", "1")])).await;
-    assert_refused(post(&[("origin", &origin), ("x-zooscope", "1"), ("sec-fetch-site", "cross-site")])).await;
+    assert_refused(post(&[
+        ("origin", &origin),
+        ("x-zooscope", "1"),
+        ("sec-fetch-site", "cross-site"),
+    ]))
+    .await;
     for host in ["evil.example", "127.0.0.1.evil.example:80"] {
-        let reply = console.send(console.request("GET", "/clusters").header("host", host)).await;
-        assert_eq!((reply.status, reply.problem().code), (421, RefusalCode::ForeignHost), "{host}");
+        let reply = console
+            .send(console.request("GET", "/clusters").header("host", host))
+            .await;
+        assert_eq!(
+            (reply.status, reply.problem().code),
+            (421, RefusalCode::ForeignHost),
+            "{host}"
+        );
     }
     for wrong in [None, Some("http://evil.example"), Some("null")] {
-        assert!(console.try_stream(Codec::Json, wrong).await.is_err(), "{wrong:?}");
+        assert!(
+            console.try_stream(Codec::Json, wrong).await.is_err(),
+            "{wrong:?}"
+        );
     }
-    let page = console.send(console.request("GET", "/../../c/test/locks")).await;
-    assert!(page.headers["content-security-policy"].to_str().unwrap().starts_with("default-src 'none'"));
+    let page = console
+        .send(console.request("GET", "/../../c/test/locks"))
+        .await;
+    assert!(
+        page.headers["content-security-policy"]
+            .to_str()
+            .unwrap()
+            .starts_with("default-src 'none'")
+    );
     assert_unharmed(console).await;
 }
 
@@ -178,7 +354,12 @@ async fn invalid_frame_keeps_stream_open() {
             expect_refusal(&mut stream, RefusalCode::BadFrame).await;
         }
         let id = stream.load(View::Overview).await;
-        let unknown = ClientFrame::Subscribe { id, cluster: "nobody".into(), view: View::Overview, at: None };
+        let unknown = ClientFrame::Subscribe {
+            id,
+            cluster: "nobody".into(),
+            view: View::Overview,
+            at: None,
+        };
         stream.send(&unknown).await;
         expect_refusal(&mut stream, RefusalCode::UnknownCluster).await;
     }
@@ -264,8 +445,16 @@ async fn invalid_parameters_are_refused_quickly() {
         durations.push(start.elapsed());
         let shown: String = url.chars().take(120).collect();
         // A very long value exceeds the limit for the request head.
-        assert!(matches!(reply.status, 400 | 414 | 431), "{shown}: {} {}", reply.status, reply.text);
-        assert!(reply.text.len() < 8 * 1024, "{shown}: the value is not repeated completely");
+        assert!(
+            matches!(reply.status, 400 | 414 | 431),
+            "{shown}: {} {}",
+            reply.status,
+            reply.text
+        );
+        assert!(
+            reply.text.len() < 8 * 1024,
+            "{shown}: the value is not repeated completely"
+        );
     };
     for (url, name, max) in NUMBER_PARAMETERS {
         for _ in 0..24 {
@@ -281,7 +470,11 @@ async fn invalid_parameters_are_refused_quickly() {
     for (url, name) in WORD_PARAMETERS {
         for _ in 0..24 {
             let value = sample(&mut runner, &"[^&#]{1,60}");
-            assert_refused(format!("{url}{name}={}", encode_query(&format!("no-{value}")))).await;
+            assert_refused(format!(
+                "{url}{name}={}",
+                encode_query(&format!("no-{value}"))
+            ))
+            .await;
         }
     }
     durations.sort();
@@ -291,7 +484,10 @@ async fn invalid_parameters_are_refused_quickly() {
         durations[durations.len() / 2]
     );
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
-        assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
+        assert!(
+            after < before + 32 * 1024,
+            "{before} KiB before, {after} KiB after"
+        );
     }
     console.assert_no_panic();
 }
@@ -366,17 +562,29 @@ async fn no_other_spelling_reveals_hidden_path() {
                 let reply = vic.get(&url).await;
                 let leaks = reply.text.contains("canary") || reply.text.contains("Y2FuYXJ5");
                 let returns_znode = url.contains("/node") && reply.status == 200;
-                assert!(!leaks && !returns_znode && reply.status != 500, "{url}: {}", reply.text);
+                assert!(
+                    !leaks && !returns_znode && reply.status != 500,
+                    "{url}: {}",
+                    reply.text
+                );
             }
-            let action = serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
+            let action =
+                serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
             let reply = vic.post("/clusters/test/plans", &action).await;
             let code = reply.problem().code;
-            assert!(matches!(code, RefusalCode::BadBody | RefusalCode::Forbidden), "{other}: {code:?}");
+            assert!(
+                matches!(code, RefusalCode::BadBody | RefusalCode::Forbidden),
+                "{other}: {code:?}"
+            );
         }
     }
     // The two Unicode forms of é are different znodes, like in ZooKeeper.
     for open in ["/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
-        assert_eq!(vic.get(&node(&encode_query(open))).await.status, 200, "{open}");
+        assert_eq!(
+            vic.get(&node(&encode_query(open))).await.status,
+            200,
+            "{open}"
+        );
     }
 }
 

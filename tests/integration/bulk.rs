@@ -26,7 +26,10 @@ async fn bulk_skips_changed_items() {
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!((plan.count, plan.batches, plan.refused_count), (130, 3, 0));
     assert_eq!(plan.confirm.expected, "130");
-    let wrong = console.start_bulk(&plan.digest, &confirmation("129", "k")).await.unwrap_err();
+    let wrong = console
+        .start_bulk(&plan.digest, &confirmation("129", "k"))
+        .await
+        .unwrap_err();
     assert_eq!(wrong.code, RefusalCode::NotConfirmed);
     // Two items are consumed during the review, and one is changed.
     let mut poison = console.wait_for_items("/bulk/queue", 190).await;
@@ -34,37 +37,87 @@ async fn bulk_skips_changed_items() {
     for item in &poison[..2] {
         client.delete(item.path.as_str(), None).await.unwrap();
     }
-    client.set_data(poison[70].path.as_str(), b"changed", None).await.unwrap();
+    client
+        .set_data(poison[70].path.as_str(), b"changed", None)
+        .await
+        .unwrap();
 
-    let started = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
+    let started = console
+        .start_bulk(&plan.digest, &confirmation("130", "k"))
+        .await
+        .unwrap();
     assert_eq!(started.count, 130);
-    let again = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
-    assert_eq!(again.began, started.began, "a repeated request starts nothing");
-    let other = console.start_bulk(&plan.digest, &confirmation("130", "other")).await.unwrap_err();
+    let again = console
+        .start_bulk(&plan.digest, &confirmation("130", "k"))
+        .await
+        .unwrap();
+    assert_eq!(
+        again.began, started.began,
+        "a repeated request starts nothing"
+    );
+    let other = console
+        .start_bulk(&plan.digest, &confirmation("130", "other"))
+        .await
+        .unwrap_err();
     assert_eq!(other.code, RefusalCode::BadRequest);
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((finished.state, finished.done, finished.changed), (BulkState::Done, 127, 3), "{finished:?}");
+    assert_eq!(
+        (finished.state, finished.done, finished.changed),
+        (BulkState::Done, 127, 3),
+        "{finished:?}"
+    );
     assert_eq!((finished.failed, finished.left), (0, 0), "{finished:?}");
     assert_eq!(finished.results.len(), 130);
-    let batches: BTreeSet<_> = finished.results.iter().filter_map(|result| result.audit_id.clone()).collect();
+    let batches: BTreeSet<_> = finished
+        .results
+        .iter()
+        .filter_map(|result| result.audit_id.clone())
+        .collect();
     assert!(batches.len() >= 3, "each batch has its own audit entry");
-    for result in finished.results.iter().filter(|result| result.outcome == BulkOutcome::Done) {
-        assert!(result.created.as_ref().unwrap().as_str().starts_with("/bulk/queue-dead-letter/letter-"));
+    for result in finished
+        .results
+        .iter()
+        .filter(|result| result.outcome == BulkOutcome::Done)
+    {
+        assert!(
+            result
+                .created
+                .as_ref()
+                .unwrap()
+                .as_str()
+                .starts_with("/bulk/queue-dead-letter/letter-")
+        );
     }
     let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
-    assert_eq!((all.len(), all.values().sum::<usize>()), (188, 188), "every item exists once");
+    assert_eq!(
+        (all.len(), all.values().sum::<usize>()),
+        (188, 188),
+        "every item exists once"
+    );
     eventually("each letter has its origin", TIMEOUT, async || {
         let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
-        letters.into_iter().find(|letter| letter.dead_letter_origin.is_none()).map_or(Ok(()), Err)
+        letters
+            .into_iter()
+            .find(|letter| letter.dead_letter_origin.is_none())
+            .map_or(Ok(()), Err)
     })
     .await;
 
     let replay = bulk_request(BulkAction::Replay {}, "/bulk/queue-dead-letter", None);
     let plan = console.plan_bulk(&replay).await.unwrap();
-    console.start_bulk(&plan.digest, &confirmation("127", "back")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("127", "back"))
+        .await
+        .unwrap();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!((finished.done, finished.state), (127, BulkState::Done));
-    assert_eq!(count_items(&client, &["/bulk/queue"]).await.values().sum::<usize>(), 188);
+    assert_eq!(
+        count_items(&client, &["/bulk/queue"])
+            .await
+            .values()
+            .sum::<usize>(),
+        188
+    );
     let list: Vec<BulkProgress> = console.get_json("/clusters/test/bulk").await;
     assert_eq!(list.len(), 2);
 }
@@ -77,28 +130,65 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     let all = console.wait_for_items("/stop/queue", 400).await;
     let mut targets: Vec<_> = all.iter().map(Target::from).collect();
     targets[7].czxid = Zxid(1);
-    let select = |targets: &[_]| Selection::Items(SelectedItems { targets: targets.to_vec() });
-    let action = BulkAction::Requeue { priority: Some(7), not_before: None };
-    let request = BulkRequest { action: action.clone(), select: select(&targets) };
+    let select = |targets: &[_]| {
+        Selection::Items(SelectedItems {
+            targets: targets.to_vec(),
+        })
+    };
+    let action = BulkAction::Requeue {
+        priority: Some(7),
+        not_before: None,
+    };
+    let request = BulkRequest {
+        action: action.clone(),
+        select: select(&targets),
+    };
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!((plan.count, plan.refused_count), (399, 1));
-    assert_eq!((plan.refused[0].code, &plan.refused[0].path), (RefusalCode::Changed, &targets[7].path));
+    assert_eq!(
+        (plan.refused[0].code, &plan.refused[0].path),
+        (RefusalCode::Changed, &targets[7].path)
+    );
     let twice = [targets[0].clone(), targets[0].clone()];
-    let problem = console.plan_bulk(&BulkRequest { action, select: select(&twice) }).await.unwrap_err();
+    let problem = console
+        .plan_bulk(&BulkRequest {
+            action,
+            select: select(&twice),
+        })
+        .await
+        .unwrap_err();
     assert_eq!(problem.code, RefusalCode::BadRequest);
     let nothing = bulk_request(BulkAction::Delete {}, "/stop/queue", Some("nowhere"));
-    assert_eq!(console.plan_bulk(&nothing).await.unwrap_err().code, RefusalCode::BadRequest);
+    assert_eq!(
+        console.plan_bulk(&nothing).await.unwrap_err().code,
+        RefusalCode::BadRequest
+    );
 
     // The third batch is still running when the stop arrives.
     console.arm_failpoint("batch", 3);
-    console.start_bulk(&plan.digest, &confirmation("399", "stop")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("399", "stop"))
+        .await
+        .unwrap();
     console.wait_for_failpoint().await;
-    let stopping = console.post(&format!("/clusters/test/bulk/{}/stop", plan.digest), &json!({})).await;
+    let stopping = console
+        .post(
+            &format!("/clusters/test/bulk/{}/stop", plan.digest),
+            &json!({}),
+        )
+        .await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
     console.disarm_failpoint();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((finished.state, finished.done, finished.left), (BulkState::Stopped, 150, 249));
-    assert_eq!(count_items(&client, &["/stop/queue"]).await.len(), 400, "every item exists once");
+    assert_eq!(
+        (finished.state, finished.done, finished.left),
+        (BulkState::Stopped, 150, 249)
+    );
+    assert_eq!(
+        count_items(&client, &["/stop/queue"]).await.len(),
+        400,
+        "every item exists once"
+    );
 }
 
 #[tokio::test]
@@ -113,7 +203,10 @@ async fn unknown_outcome_ends_bulk() {
     assert_eq!(plan.batches, 3);
     // Stop the traffic before the second batch is sent.
     console.arm_failpoint("read_again", 2);
-    console.start_bulk(&plan.digest, &confirmation("130", "unknown")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("130", "unknown"))
+        .await
+        .unwrap();
     console.wait_for_failpoint().await;
     proxy.stall();
     console.disarm_failpoint();
@@ -125,13 +218,21 @@ async fn unknown_outcome_ends_bulk() {
         finished.because
     );
     assert!(finished.because.unwrap().contains("is unknown"));
-    let unknown = finished.results.iter().filter(|result| result.outcome == BulkOutcome::Unknown).count();
+    let unknown = finished
+        .results
+        .iter()
+        .filter(|result| result.outcome == BulkOutcome::Unknown)
+        .count();
     assert_eq!(unknown, 50);
     proxy.heal();
     // The audit log learns the outcome later.
     eventually("the audit log has all outcomes", BULK_TIMEOUT, async || {
-        let reply = console.get("/audit?each=action&outcome=open&limit=100").await;
-        let unknown = console.get("/audit?each=action&outcome=unknown&limit=100").await;
+        let reply = console
+            .get("/audit?each=action&outcome=open&limit=100")
+            .await;
+        let unknown = console
+            .get("/audit?each=action&outcome=unknown&limit=100")
+            .await;
         let is_empty = |text: &str| text.contains("\"items\":[]");
         if is_empty(&reply.text) && is_empty(&unknown.text) {
             Ok(())
@@ -149,7 +250,10 @@ async fn three_failures_in_a_row_end_bulk() {
     let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     // Items can be created here but not deleted.
-    let acls = [Acl::new(Permission::READ | Permission::CREATE, AuthId::anyone())];
+    let acls = [Acl::new(
+        Permission::READ | Permission::CREATE,
+        AuthId::anyone(),
+    )];
     zookeeper::put(&client, "/broken", b"").await;
     let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
     client.create("/broken/queue", b"", &mode).await.unwrap();
@@ -158,12 +262,29 @@ async fn three_failures_in_a_row_end_bulk() {
     let request = bulk_request(BulkAction::Delete {}, "/broken/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!(plan.count, 10);
-    console.start_bulk(&plan.digest, &confirmation("10", "broken")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("10", "broken"))
+        .await
+        .unwrap();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((finished.state, finished.done), (BulkState::Broken, 0), "{finished:?}");
+    assert_eq!(
+        (finished.state, finished.done),
+        (BulkState::Broken, 0),
+        "{finished:?}"
+    );
     assert_eq!((finished.failed, finished.left), (3, 7), "{finished:?}");
-    assert!(finished.results.iter().all(|result| result.code == Some(RefusalCode::NoAuth)), "{finished:?}");
-    assert_eq!(count_items(&client, &["/broken/queue"]).await.len(), 10, "every item still exists");
+    assert!(
+        finished
+            .results
+            .iter()
+            .all(|result| result.code == Some(RefusalCode::NoAuth)),
+        "{finished:?}"
+    );
+    assert_eq!(
+        count_items(&client, &["/broken/queue"]).await.len(),
+        10,
+        "every item still exists"
+    );
 }
 
 #[tokio::test]
@@ -176,14 +297,24 @@ async fn freeze_ends_running_bulk() {
     let plan = console.plan_bulk(&request).await.unwrap();
     // The first batch is still running.
     console.arm_failpoint("batch", 1);
-    console.start_bulk(&plan.digest, &confirmation("120", "frozen")).await.unwrap();
+    console
+        .start_bulk(&plan.digest, &confirmation("120", "frozen"))
+        .await
+        .unwrap();
     console.wait_for_failpoint().await;
-    let frozen = console.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
+    let frozen = console
+        .post("/freeze", &json!({"on": true, "reason": "an incident"}))
+        .await;
     assert_eq!(frozen.status, 200, "{}", frozen.text);
     console.disarm_failpoint();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
-        (finished.state, finished.done, finished.failed, finished.left),
+        (
+            finished.state,
+            finished.done,
+            finished.failed,
+            finished.left
+        ),
         (BulkState::Broken, 50, 50, 20)
     );
     assert!(finished.because.unwrap().contains("an incident"));

@@ -13,9 +13,11 @@ use crate::auth::start_with_users;
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
-    eventually(command, TIMEOUT, async || match run_command_with_env(&arguments, variables).await {
-        (Some(actual), output) if actual == code && output.contains(text) => Ok(output),
-        other => Err(other),
+    eventually(command, TIMEOUT, async || {
+        match run_command_with_env(&arguments, variables).await {
+            (Some(actual), output) if actual == code && output.contains(text) => Ok(output),
+            other => Err(other),
+        }
     })
     .await
 }
@@ -27,12 +29,19 @@ async fn reading_works_directly_and_through_console() {
     zookeeper::put(&clients[0], "/app/lock", b"").await;
     for (number, name) in ["ann", "bob\u{202e}"].into_iter().enumerate() {
         clients[number]
-            .create(&format!("/app/lock/{}", kazoo_contender(number)), name.as_bytes(), &EPHEMERAL)
+            .create(
+                &format!("/app/lock/{}", kazoo_contender(number)),
+                name.as_bytes(),
+                &EPHEMERAL,
+            )
             .await
             .unwrap();
     }
     // A waiter without this watch would be a critical finding.
-    let _watch = clients[1].get_and_watch_data(&format!("/app/lock/{}", kazoo_contender(0))).await.unwrap();
+    let _watch = clients[1]
+        .get_and_watch_data(&format!("/app/lock/{}", kazoo_contender(0)))
+        .await
+        .unwrap();
     create_items(&clients[0], "/app/queue", "item", 3).await;
     zookeeper::create_children(&clients[0], "/many", "n", 10_001, b"").await;
     zookeeper::put(&clients[0], "/app/a&b", b"one\r\ntwo").await;
@@ -42,60 +51,133 @@ async fn reading_works_directly_and_through_console() {
         expect("locks", variables, 0, "/app/lock  mutex  ann").await;
         expect("who /app/lock", variables, 0, "waiting  bob\\u{202e}").await;
         expect("queues --json", variables, 0, "\"depth\":3").await;
-        expect("tree /app", variables, 0, &format!("/app/lock/{}", kazoo_contender(1))).await;
+        expect(
+            "tree /app",
+            variables,
+            0,
+            &format!("/app/lock/{}", kazoo_contender(1)),
+        )
+        .await;
         let data = expect("get /app/a&b", variables, 0, "").await;
-        assert!(data.starts_with("one\r\ntwoLive."), "the exact bytes, then the standard error: {data:?}");
-        let page: Value =
-            serde_json::from_str(&expect("tree /many --json", variables, 0, "\"total\":10001").await)
-                .unwrap();
+        assert!(
+            data.starts_with("one\r\ntwoLive."),
+            "the exact bytes, then the standard error: {data:?}"
+        );
+        let page: Value = serde_json::from_str(
+            &expect("tree /many --json", variables, 0, "\"total\":10001").await,
+        )
+        .unwrap();
         assert_eq!(page["items"].as_array().unwrap().len(), 10_001);
         expect("findings --fail-on warn", variables, 3, "waiting_long").await;
         expect("findings --fail-on critical", variables, 0, "waiting_long").await;
         expect("who /app", variables, 1, "(no_lock)").await;
     }
-    let node = expect(&format!("get /app --json --zookeeper {connect}"), &[], 0, "").await;
+    let node = expect(
+        &format!("get /app --json --zookeeper {connect}"),
+        &[],
+        0,
+        "",
+    )
+    .await;
     let mut node: Value = serde_json::from_str(&node).unwrap();
-    assert_eq!(node.as_object_mut().unwrap().remove("freshness").unwrap()["status"], "live");
-    assert_eq!(node, fixture.console.get_json::<Value>("/clusters/test/node?path=/app").await);
+    assert_eq!(
+        node.as_object_mut().unwrap().remove("freshness").unwrap()["status"],
+        "live"
+    );
+    assert_eq!(
+        node,
+        fixture
+            .console
+            .get_json::<Value>("/clusters/test/node?path=/app")
+            .await
+    );
     expect(&format!("history /app/lock --url {url}"), &[], 0, "ann").await;
 
-    let watch = Service::start(&format!("zooscope locks --watch --zookeeper {connect}"), &[]);
+    let watch = Service::start(
+        &format!("zooscope locks --watch --zookeeper {connect}"),
+        &[],
+    );
     watch.wait_for_word("ann", 0).await;
-    clients[0].delete(&format!("/app/lock/{}", kazoo_contender(0)), None).await.unwrap();
+    clients[0]
+        .delete(&format!("/app/lock/{}", kazoo_contender(0)), None)
+        .await
+        .unwrap();
     watch.wait_for_word("bob", 0).await;
 }
 
 #[tokio::test]
 async fn wrong_source_is_an_error() {
     for command in ["history", "release", "requeue"] {
-        expect(&format!("{command} /a --zookeeper 127.0.0.1:1"), &[], 2, "needs a running console").await;
+        expect(
+            &format!("{command} /a --zookeeper 127.0.0.1:1"),
+            &[],
+            2,
+            "needs a running console",
+        )
+        .await;
     }
-    expect("findings --zookeeper 127.0.0.1:1", &[], 1, "cannot read ZooKeeper").await;
+    expect(
+        "findings --zookeeper 127.0.0.1:1",
+        &[],
+        1,
+        "cannot read ZooKeeper",
+    )
+    .await;
     expect("locks --url http://127.0.0.1:1", &[], 1, "does not answer").await;
-    expect("locks --url http://example.com", &[("ZOOSCOPE_TOKEN", "x")], 2, "unencrypted").await;
-    expect("locks", &[("ZOOSCOPE_ZOOKEEPER", "a=h:1;b=h:2")], 2, "choose one of a, b").await;
+    expect(
+        "locks --url http://example.com",
+        &[("ZOOSCOPE_TOKEN", "x")],
+        2,
+        "unencrypted",
+    )
+    .await;
+    expect(
+        "locks",
+        &[("ZOOSCOPE_ZOOKEEPER", "a=h:1;b=h:2")],
+        2,
+        "choose one of a, b",
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn actions_obey_roles_confirmations_and_approvals() {
-    let tokens = token_config("viewer") + &token_config("operator").replace("'viewer'", "'operator'");
-    let fixture =
-        start_with_users(&format!("{tokens}[[policy]]\npath = '/locks/**'\nrequire = {{ approvals = 1 }}\n"))
-            .await;
+    let tokens =
+        token_config("viewer") + &token_config("operator").replace("'viewer'", "'operator'");
+    let fixture = start_with_users(&format!(
+        "{tokens}[[policy]]\npath = '/locks/**'\nrequire = {{ approvals = 1 }}\n"
+    ))
+    .await;
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
-    let holder = kazoo.create_client("a", "Lock", "/locks/pay", json!({})).await;
-    let waiter = kazoo.create_client("b", "Lock", "/locks/pay", json!({})).await;
+    let holder = kazoo
+        .create_client("a", "Lock", "/locks/pay", json!({}))
+        .await;
+    let waiter = kazoo
+        .create_client("b", "Lock", "/locks/pay", json!({}))
+        .await;
     kazoo.queue_up(&client, "/locks/pay", &["a", "b"]).await;
     let url = fixture.console.url("");
-    let [anonymous, viewer, operator] =
-        &["", "viewer", "operator"].map(|token| [("ZOOSCOPE_URL", &*url), ("ZOOSCOPE_TOKEN", token)]);
+    let [anonymous, viewer, operator] = &["", "viewer", "operator"]
+        .map(|token| [("ZOOSCOPE_URL", &*url), ("ZOOSCOPE_TOKEN", token)]);
     expect("who /locks/pay", viewer, 0, &waiter).await;
     let release = &format!("release /locks/pay --session {holder} --reason hangs --confirm pay");
     expect(release, anonymous, 2, "set ZOOSCOPE_TOKEN").await;
     expect(release, viewer, 1, "(forbidden)").await;
-    expect(&release.replace(&holder, &waiter), operator, 1, "(not_holder)").await;
-    expect("release /locks/pay --reason hangs", operator, 2, "add --confirm").await;
+    expect(
+        &release.replace(&holder, &waiter),
+        operator,
+        1,
+        "(not_holder)",
+    )
+    .await;
+    expect(
+        "release /locks/pay --reason hangs",
+        operator,
+        2,
+        "add --confirm",
+    )
+    .await;
     expect(&format!("{release}x"), operator, 1, "(not_confirmed)").await;
     expect(&format!("{release} --dry-run"), operator, 0, &holder).await;
     expect(release, operator, 1, "(needs_approval)").await;
@@ -104,16 +186,39 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     let bob = fixture.console.sign_in("bob").await;
     let request = bob.get_json::<Value>("/approvals").await[0].take();
     let address = format!("/approvals/{}/approve", request["id"].as_str().unwrap());
-    assert_eq!(bob.post(&address, &json!({"digest": request["plan"]["digest"]})).await.status, 200);
+    assert_eq!(
+        bob.post(&address, &json!({"digest": request["plan"]["digest"]}))
+            .await
+            .status,
+        200
+    );
     expect(release, operator, 0, "Now held by b.").await;
     kazoo.wait_for_state("b", ObjectState::Holding).await;
-    let entry = bob.get_json::<Value>("/audit?kind=release&outcome=done").await["items"][0].take();
-    assert_eq!((&entry["subject"], &entry["reason"]), (&json!("token:ci"), &json!("hangs")));
+    let entry = bob
+        .get_json::<Value>("/audit?kind=release&outcome=done")
+        .await["items"][0]
+        .take();
+    assert_eq!(
+        (&entry["subject"], &entry["reason"]),
+        (&json!("token:ci"), &json!("hangs"))
+    );
 
     create_items(&client, "/queue", "item", 3).await;
     let first = bob.wait_for_items("/queue", 3).await.remove(0);
-    expect(&format!("requeue {} --reason fails --json", first.path), operator, 0, "\"outcome\":\"done\"")
-        .await;
-    let last = child_names(&client, "/queue").await.into_iter().max().unwrap();
-    assert_eq!(client.get_data(&format!("/queue/{last}")).await.unwrap().0, first.preview.0);
+    expect(
+        &format!("requeue {} --reason fails --json", first.path),
+        operator,
+        0,
+        "\"outcome\":\"done\"",
+    )
+    .await;
+    let last = child_names(&client, "/queue")
+        .await
+        .into_iter()
+        .max()
+        .unwrap();
+    assert_eq!(
+        client.get_data(&format!("/queue/{last}")).await.unwrap().0,
+        first.preview.0
+    );
 }

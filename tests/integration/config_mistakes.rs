@@ -13,7 +13,10 @@ fn masked_cluster(name: &str, masked: &str) -> String {
 async fn mask_for_missing_cluster_stops_the_start() {
     for command in ["serve", "check-config"] {
         let (code, output) = run_with_config(command, &masked_cluster("prod", "prd")).await;
-        assert!(code == Some(2) && output.contains("mask.cluster") && output.contains("`prd`"), "{output}");
+        assert!(
+            code == Some(2) && output.contains("mask.cluster") && output.contains("`prd`"),
+            "{output}"
+        );
     }
 }
 
@@ -21,12 +24,20 @@ async fn mask_for_missing_cluster_stops_the_start() {
 async fn reload_keeps_the_masks_of_running_clusters() {
     let console = Console::start_configured(&masked_cluster(CLUSTER, CLUSTER)).await;
     console.reload_config(&masked_cluster(CLUSTER, "prd"));
-    console.wait_for_log("`prd` matches none of the clusters", 1).await;
+    console
+        .wait_for_log("`prd` matches none of the clusters", 1)
+        .await;
 
     // This file is valid, but the cluster keeps its old name until a restart.
     console.reload_config(&masked_cluster("renamed", "renamed"));
-    console.wait_for_log("renamed cluster requires a restart", 1).await;
-    assert!(!console.log().contains("configuration reloaded"), "{}", console.log());
+    console
+        .wait_for_log("renamed cluster requires a restart", 1)
+        .await;
+    assert!(
+        !console.log().contains("configuration reloaded"),
+        "{}",
+        console.log()
+    );
 }
 
 #[tokio::test]
@@ -40,14 +51,27 @@ async fn errors_do_not_print_misplaced_secrets() {
         ("ALERT__0__URL", "4711004711", "alert.0.url"),
         ("AUTH__USER", "canary, expected \"canary\"", "auth.user"),
         ("AUTH__USERS_FILE", "ann:canary", "auth.users_file"),
-        ("CLUSTER__0__ADMIN", "http://ann:canary@{host}:8080/commands", "cluster.admin"),
+        (
+            "CLUSTER__0__ADMIN",
+            "http://ann:canary@{host}:8080/commands",
+            "cluster.admin",
+        ),
         ("CLUSTER__0__ADMIN", "ann:canary@host", "cluster.admin"),
         ("CLUSTER__0__ZOOKEEPER", "ann:canary@host:2181", "cluster"),
     ] {
         let name = format!("ZOOSCOPE__{name}");
-        let variables = [("ZOOSCOPE__CLUSTER__0__ZOOKEEPER", NO_ZOOKEEPER), (name.as_str(), value)];
+        let variables = [
+            ("ZOOSCOPE__CLUSTER__0__ZOOKEEPER", NO_ZOOKEEPER),
+            (name.as_str(), value),
+        ];
         let (code, output) = run_command_with_env(&["check-config"], &variables).await;
-        assert!(code == Some(2) && output.contains(&format!("{key}: ")), "{name}: {output}");
-        assert!(!output.contains("canary") && !output.contains(value), "{name}: {output}");
+        assert!(
+            code == Some(2) && output.contains(&format!("{key}: ")),
+            "{name}: {output}"
+        );
+        assert!(
+            !output.contains("canary") && !output.contains(value),
+            "{name}: {output}"
+        );
     }
 }

@@ -17,7 +17,10 @@ use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 use crate::auth::start_with_users;
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
-    stream.content(id).map(|content| serde_json::to_string(content).unwrap()).unwrap_or_default()
+    stream
+        .content(id)
+        .map(|content| serde_json::to_string(content).unwrap())
+        .unwrap_or_default()
 }
 
 #[tokio::test]
@@ -46,28 +49,47 @@ async fn role_change_ends_session() {
     assert!(reason.unwrap().contains("sign in again") && start.elapsed() < TIMEOUT);
     assert_eq!(ann.get("/session").await.status, 401);
     let ann = console.sign_in("ann").await;
-    assert_eq!(ann.get_json::<UserBody>("/session").await.role, Role::Viewer);
+    assert_eq!(
+        ann.get_json::<UserBody>("/session").await.role,
+        Role::Viewer
+    );
     for other in [&vic, &bob] {
-        assert_eq!(other.get("/session").await.status, 200, "other sessions continue");
+        assert_eq!(
+            other.get("/session").await.status,
+            200,
+            "other sessions continue"
+        );
     }
     let audit: Value = bob.get_json("/audit?limit=100&kind=configuration").await;
     let text = audit.to_string();
     let hash = hex_sha256(&viewer);
     assert!(text.contains(&hash), "{hash}: {text}");
-    assert!(text.contains("requires a restart"), "the refused reload is logged too: {text}");
+    assert!(
+        text.contains("requires a restart"),
+        "the refused reload is logged too: {text}"
+    );
 
     let without_vic: String = {
         let start = viewer.find("[[auth.user]]\nname = 'vic'").unwrap();
-        let end = viewer[start + 5..].find("[[auth.user]]").map_or(viewer.len(), |end| start + 5 + end);
+        let end = viewer[start + 5..]
+            .find("[[auth.user]]")
+            .map_or(viewer.len(), |end| start + 5 + end);
         [&viewer[..start], &viewer[end..]].concat()
     };
     console.reload_config(&without_vic);
-    eventually("vic's session has ended", TIMEOUT, async || match vic.get("/session").await.status {
-        401 => Ok(()),
-        status => Err(status),
+    eventually("vic's session has ended", TIMEOUT, async || {
+        match vic.get("/session").await.status {
+            401 => Ok(()),
+            status => Err(status),
+        }
     })
     .await;
-    assert!(console.try_sign_in("vic", harness::user::PASSWORD).await.is_err());
+    assert!(
+        console
+            .try_sign_in("vic", harness::user::PASSWORD)
+            .await
+            .is_err()
+    );
 }
 
 /// ann is the first operator in the file.
@@ -84,16 +106,19 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
     let client = fixture.client().await;
     let bob = console.sign_in("bob").await;
     let before = console.read_config();
-    for (queue, key, demoted) in
-        [("/signed-out/queue", "signed-out", false), ("/demoted/queue", "demoted", true)]
-    {
+    for (queue, key, demoted) in [
+        ("/signed-out/queue", "signed-out", false),
+        ("/demoted/queue", "demoted", true),
+    ] {
         let ann = console.sign_in("ann").await;
         create_items(&client, queue, "item", 120).await;
         ann.wait_for_items(queue, 120).await;
         let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
         let plan = ann.plan_bulk(&request).await.unwrap();
         console.arm_failpoint("batch", 1);
-        ann.start_bulk(&plan.digest, &confirmation("120", key)).await.unwrap();
+        ann.start_bulk(&plan.digest, &confirmation("120", key))
+            .await
+            .unwrap();
         console.wait_for_failpoint().await;
         if demoted {
             console.reload_config(&config_with_ann_as_viewer(&before));
@@ -105,9 +130,15 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
         console.disarm_failpoint();
         let ended = bob.wait_for_bulk(&plan.digest, TIMEOUT).await;
         if demoted {
-            assert_eq!((ended.state, ended.done, ended.failed, ended.left), (BulkState::Broken, 50, 50, 20));
+            assert_eq!(
+                (ended.state, ended.done, ended.failed, ended.left),
+                (BulkState::Broken, 50, 50, 20)
+            );
             let reason = ended.because.unwrap();
-            assert!(reason.contains("ann no longer has the role operator"), "{reason}");
+            assert!(
+                reason.contains("ann no longer has the role operator"),
+                "{reason}"
+            );
         } else {
             assert_eq!((ended.state, ended.done), (BulkState::Done, 120));
         }
@@ -126,7 +157,12 @@ async fn new_deny_rule_applies_to_open_streams() {
     let bob = console.sign_in("bob").await;
     let mut stream = vic.stream(Codec::Json).await;
     let path = |text: &str| ZnodePath::parse(text).unwrap();
-    let journal = stream.subscribe(View::Journal { path: None, limit: 1_000 }).await;
+    let journal = stream
+        .subscribe(View::Journal {
+            path: None,
+            limit: 1_000,
+        })
+        .await;
     let rows = View::Children(ChildRange::first(path("/secretive"), 100));
     let children = stream.subscribe(rows).await;
     let top = View::Children(ChildRange::first(path("/"), 100));
@@ -142,7 +178,8 @@ async fn new_deny_rule_applies_to_open_streams() {
                     let client = client.clone();
                     async move {
                         for number in 0_u64.. {
-                            let znode = format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
+                            let znode =
+                                format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
                             client.set_data(&znode, b"canary", None).await.ok();
                         }
                     }
@@ -153,29 +190,45 @@ async fn new_deny_rule_applies_to_open_streams() {
         }
     });
     let newest = async || {
-        bob.get_json::<Value>(&format!("/clusters/{CLUSTER}/events?limit=1")).await["newest"].clone()
+        bob.get_json::<Value>(&format!("/clusters/{CLUSTER}/events?limit=1"))
+            .await["newest"]
+            .clone()
     };
     let (first, start) = (newest().await.as_u64().unwrap(), Instant::now());
-    stream.wait_for(journal, "the journal is shown", |_| true).await;
+    stream
+        .wait_for(journal, "the journal is shown", |_| true)
+        .await;
     let limit = Duration::from_secs(60);
     let mut before = first;
     while before < first + 1_000 {
-        assert!(start.elapsed() < limit, "{} events in {limit:?}", before - first);
+        assert!(
+            start.elapsed() < limit,
+            "{} events in {limit:?}",
+            before - first
+        );
         for _ in 0..20 {
-            tokio::time::timeout(limit, stream.next()).await.expect("the stream is active");
+            tokio::time::timeout(limit, stream.next())
+                .await
+                .expect("the stream is active");
         }
         before = newest().await.as_u64().unwrap();
     }
     for id in [journal, children, top] {
         let content = content_json(&stream, id);
-        assert!(content.contains("canary") || content.contains("secretive"), "{content}");
+        assert!(
+            content.contains("canary") || content.contains("secretive"),
+            "{content}"
+        );
     }
 
     let denied = "[[policy]]\npath = '/secretive/**'\ndeny = { viewer = ['view'] }\n";
     console.reload_config(&format!("{}{denied}", console.read_config()));
     let revoked = Instant::now();
-    let all_views =
-        |stream: &StreamClient| [journal, children, top].map(|id| content_json(stream, id)).concat();
+    let all_views = |stream: &StreamClient| {
+        [journal, children, top]
+            .map(|id| content_json(stream, id))
+            .concat()
+    };
     while all_views(&stream).contains("canary") || all_views(&stream).contains("secretive") {
         let left = TIMEOUT.saturating_sub(revoked.elapsed());
         tokio::time::timeout(left, stream.next())
@@ -184,16 +237,30 @@ async fn new_deny_rule_applies_to_open_streams() {
     }
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
-        tokio::time::timeout(Duration::from_millis(200), stream.next()).await.ok();
+        tokio::time::timeout(Duration::from_millis(200), stream.next())
+            .await
+            .ok();
         let shown = all_views(&stream);
-        assert!(!shown.contains("canary") && !shown.contains("secretive"), "{shown}");
+        assert!(
+            !shown.contains("canary") && !shown.contains("secretive"),
+            "{shown}"
+        );
     }
     assert!(newest().await.as_u64().unwrap() > before, "events continue");
-    for url in ["events?limit=1000", "children?path=/", "locks?q=canary", "findings", "node?path=/secretive"]
-    {
+    for url in [
+        "events?limit=1000",
+        "children?path=/",
+        "locks?q=canary",
+        "findings",
+        "node?path=/secretive",
+    ] {
         let reply = vic.get(&format!("/clusters/{CLUSTER}/{url}")).await;
         assert!(!reply.text.contains("canary"), "{url}: {}", reply.text);
-        assert!(!reply.text.contains("secretive") || reply.status == 404, "{url}: {}", reply.text);
+        assert!(
+            !reply.text.contains("secretive") || reply.status == 404,
+            "{url}: {}",
+            reply.text
+        );
     }
     load.abort();
 }

@@ -10,16 +10,24 @@ use tokio::net::TcpStream;
 pub(crate) async fn read_until_closed(mut socket: TcpStream) -> String {
     let mut bytes = Vec::new();
     // The console may reset the connection.
-    tokio::time::timeout(TIMEOUT, socket.read_to_end(&mut bytes)).await.expect("the connection ends").ok();
+    tokio::time::timeout(TIMEOUT, socket.read_to_end(&mut bytes))
+        .await
+        .expect("the connection ends")
+        .ok();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 async fn time_request(socket: &mut TcpStream) -> Duration {
     let start = Instant::now();
-    socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    socket
+        .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .await
+        .unwrap();
     let mut response = vec![0; 4_096];
-    let length =
-        tokio::time::timeout(Duration::from_secs(5), socket.read(&mut response)).await.unwrap().unwrap();
+    let length = tokio::time::timeout(Duration::from_secs(5), socket.read(&mut response))
+        .await
+        .unwrap()
+        .unwrap();
     assert!(
         response[..length].starts_with(b"HTTP/1.1 200"),
         "{}",
@@ -49,16 +57,21 @@ async fn excess_connections_are_refused() {
     for number in 0..99 {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
         if number % 2 == 0 {
-            socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\nX: ").await.unwrap();
+            socket
+                .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\nX: ")
+                .await
+                .unwrap();
         }
         idle.push(socket);
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
     let (mut refused, start) = (0, Instant::now());
     for _ in 0..1_200 {
-        let response = read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
+        let response =
+            read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
         assert!(
-            response.is_empty() || response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
+            response.is_empty()
+                || response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
             "{response}"
         );
         refused += usize::from(!response.is_empty());
@@ -70,21 +83,39 @@ async fn excess_connections_are_refused() {
     }
     assert!(refused >= 20, "{refused} connections were refused with 503");
     let under_load = median_request_time(&mut healthy).await;
-    assert!(under_load < baseline * 2 + Duration::from_millis(50), "{baseline:?} before, {under_load:?} now");
+    assert!(
+        under_load < baseline * 2 + Duration::from_millis(50),
+        "{baseline:?} before, {under_load:?} now"
+    );
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
-        assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
+        assert!(
+            after < before + 32 * 1024,
+            "{before} KiB before, {after} KiB after"
+        );
     }
     // Idle connections are closed, which makes room for others.
-    eventually("new connections are accepted", TIMEOUT, async || try_request(&console).await).await;
+    eventually("new connections are accepted", TIMEOUT, async || {
+        try_request(&console).await
+    })
+    .await;
     drop(idle);
 }
 
 /// The error contains the response.
 async fn try_request(console: &Console) -> Result<(), String> {
-    let mut socket = TcpStream::connect(console.address()).await.map_err(|error| error.to_string())?;
-    socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.ok();
+    let mut socket = TcpStream::connect(console.address())
+        .await
+        .map_err(|error| error.to_string())?;
+    socket
+        .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+        .await
+        .ok();
     let response = read_until_closed(socket).await;
-    if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(response) }
+    if response.starts_with("HTTP/1.1 200") {
+        Ok(())
+    } else {
+        Err(response)
+    }
 }
 
 /// Each response has almost a megabyte: more than the kernel buffers.
@@ -93,8 +124,9 @@ const UNREAD_REQUESTS: usize = 12;
 async fn send_without_reading(console: &Console) -> TcpStream {
     let mut socket = TcpStream::connect(console.address()).await.unwrap();
     let request = "GET /api/v1/clusters/test/node?path=/large HTTP/1.1\r\nHost: localhost\r\n";
-    let requests =
-        format!("{request}\r\n").repeat(UNREAD_REQUESTS - 1) + request + "Connection: close\r\n\r\n";
+    let requests = format!("{request}\r\n").repeat(UNREAD_REQUESTS - 1)
+        + request
+        + "Connection: close\r\n\r\n";
     // This fails if there are too many connections.
     socket.write_all(requests.as_bytes()).await.ok();
     socket
@@ -112,17 +144,28 @@ async fn client_that_stops_reading_is_disconnected() {
     for _ in 0..30 {
         stalled.push(send_without_reading(&console).await);
     }
-    assert!(try_request(&console).await.is_err(), "the stalled clients use all connections");
+    assert!(
+        try_request(&console).await.is_err(),
+        "the stalled clients use all connections"
+    );
     let mut received = Vec::new();
     let start = Instant::now();
     while try_request(&console).await.is_err() {
-        assert!(start.elapsed() < Duration::from_secs(60), "the stalled clients are still connected");
+        assert!(
+            start.elapsed() < Duration::from_secs(60),
+            "the stalled clients are still connected"
+        );
         let mut part = [0; 4_096];
         let length = slow.read(&mut part).await.unwrap();
         received.extend_from_slice(&part[..length]);
         tokio::time::sleep(Duration::from_millis(25)).await;
     }
-    slow.read_to_end(&mut received).await.expect("a slow client stays connected");
-    let responses = received.windows(15).filter(|text| text == b"HTTP/1.1 200 OK").count();
+    slow.read_to_end(&mut received)
+        .await
+        .expect("a slow client stays connected");
+    let responses = received
+        .windows(15)
+        .filter(|text| text == b"HTTP/1.1 200 OK")
+        .count();
     assert_eq!(responses, UNREAD_REQUESTS);
 }

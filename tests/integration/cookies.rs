@@ -19,11 +19,18 @@ async fn consoles_on_one_host_keep_their_sign_ins() {
     }
     let cookies = jar.into_values().collect::<Vec<_>>().join("; ");
     for console in &consoles {
-        assert_eq!(console.with_cookie(&cookies).get("/session").await.status, 200, "{cookies}");
+        assert_eq!(
+            console.with_cookie(&cookies).get("/session").await.status,
+            200,
+            "{cookies}"
+        );
     }
 
     consoles[0].restart().await;
     let ann = consoles[0].sign_in("ann").await;
     let (name, _) = ann.cookie().split_once('=').unwrap();
-    assert!(cookies.contains(&format!("{name}=")), "the name changed with the restart: {name}");
+    assert!(
+        cookies.contains(&format!("{name}=")),
+        "the name changed with the restart: {name}"
+    );
 }

@@ -20,28 +20,67 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;
     let contender = format!("{path}/{}__rlock__", "5e".repeat(16));
-    let contender = create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &contender, b"old reader").await;
-    let names = fixture.create_contenders(path, &["WriteLock"], json!({})).await;
+    let contender =
+        create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &contender, b"old reader").await;
+    let names = fixture
+        .create_contenders(path, &["WriteLock"], json!({}))
+        .await;
     peer.start_acquiring(&names[0]).await;
     let observer = fixture.base.client().await;
     let members = zookeeper::wait_for_children(&observer, path, 2).await;
-    let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
-    let (_, _, watcher) = reader.get_and_watch_data(&format!("{path}/{writer}")).await.unwrap();
+    let writer = members
+        .iter()
+        .find(|name| name.contains("__lock__"))
+        .unwrap();
+    let (_, _, watcher) = reader
+        .get_and_watch_data(&format!("{path}/{writer}"))
+        .await
+        .unwrap();
 
-    let lock = fixture.console().wait_for_lock(path, |lock| lock.blocked == 1).await;
+    let lock = fixture
+        .console()
+        .wait_for_lock(path, |lock| lock.blocked == 1)
+        .await;
     let waiter = &lock.waiters[0];
-    let refused = fixture.console().plan(&release_action(waiter)).await.unwrap_err();
-    assert_eq!(refused.code, RefusalCode::NotHolder, "waiters cannot be released");
+    let refused = fixture
+        .console()
+        .plan(&release_action(waiter))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        refused.code,
+        RefusalCode::NotHolder,
+        "waiters cannot be released"
+    );
     let cure = wait_for_cure(fixture, path, Duration::from_secs(20)).await;
-    assert!(cure.offered && cure.why.contains("kazoo before 2.9"), "{cure:?}");
+    assert!(
+        cure.offered && cure.why.contains("kazoo before 2.9"),
+        "{cure:?}"
+    );
     let findings = fixture.console().lock(path).await.unwrap().lock.findings;
-    assert!(findings.iter().any(|finding| finding.code == "watches_later"), "{findings:?}");
-    let (plan, _) = fixture.console().execute_action(&Action::Cure(cure.target.unwrap())).await;
-    assert_eq!(clause_codes(&plan), ["cure", "no_undo", "reader_goes_on", "queues_again"]);
-    let event = tokio::time::timeout(TIMEOUT, watcher.changed()).await.expect("the reader is notified");
+    assert!(
+        findings
+            .iter()
+            .any(|finding| finding.code == "watches_later"),
+        "{findings:?}"
+    );
+    let (plan, _) = fixture
+        .console()
+        .execute_action(&Action::Cure(cure.target.unwrap()))
+        .await;
+    assert_eq!(
+        clause_codes(&plan),
+        ["cure", "no_undo", "reader_goes_on", "queues_again"]
+    );
+    let event = tokio::time::timeout(TIMEOUT, watcher.changed())
+        .await
+        .expect("the reader is notified");
     assert_eq!(event.event_type, EventType::NodeDeleted);
     // The writer still waits for the reader.
-    assert_eq!(peer.report().await.get(&names[0]).unwrap().state, ObjectState::Waiting);
+    assert_eq!(
+        peer.report().await.get(&names[0]).unwrap().state,
+        ObjectState::Waiting
+    );
     reader.delete(&contender, None).await.unwrap();
     peer.wait_for_state(&names[0], ObjectState::Holding).await;
     peer.release(&names[0]).await.unwrap();

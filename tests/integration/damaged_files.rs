@@ -16,11 +16,17 @@ const INCIDENTS: &str = "/clusters/test/incidents";
 /// Overwrites the first page of a table. The console must be stopped.
 fn damage_table(file: &Path, table: &str) {
     let database = rusqlite::Connection::open(file).unwrap();
-    let sql = "SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = ?";
+    let sql =
+        "SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = ?";
     let offset: i64 = database.query_row(sql, [table], |row| row.get(0)).unwrap();
     // Closing moves the journal into the file.
     database.close().unwrap();
-    File::options().write(true).open(file).unwrap().write_all_at(&[7; 512], offset.cast_unsigned()).unwrap();
+    File::options()
+        .write(true)
+        .open(file)
+        .unwrap()
+        .write_all_at(&[7; 512], offset.cast_unsigned())
+        .unwrap();
 }
 
 #[tokio::test]
@@ -29,8 +35,11 @@ async fn bad_pages_leave_gaps_and_new_files() {
     let clients = [fixture.client().await, fixture.client().await];
     let console = &mut fixture.console;
     block_lock(&clients, "/lock").await;
-    let incident =
-        console.wait_for_json(INCIDENTS, |page: &IncidentPage| page.open > 0).await.items.remove(0);
+    let incident = console
+        .wait_for_json(INCIDENTS, |page: &IncidentPage| page.open > 0)
+        .await
+        .items
+        .remove(0);
     let folder = console.data_dir().join("history/test");
     let is_saved = async || {
         let database = rusqlite::Connection::open(folder.join("summary.db"))?;
@@ -45,11 +54,24 @@ async fn bad_pages_leave_gaps_and_new_files() {
     console.wait_until_live(TIMEOUT).await;
     wait_for_recording(console).await;
 
-    let timeline: LockTimeline = console.get_json("/clusters/test/history/lock?path=/lock").await;
+    let timeline: LockTimeline = console
+        .get_json("/clusters/test/history/lock?path=/lock")
+        .await;
     assert_eq!(timeline.contenders.len(), 2, "the new file is intact");
-    assert!(timeline.gaps.iter().any(|gap| gap.cause.contains("damaged")), "{timeline:?}");
+    assert!(
+        timeline
+            .gaps
+            .iter()
+            .any(|gap| gap.cause.contains("damaged")),
+        "{timeline:?}"
+    );
     let map: ContentionMap = console.get_json(CONTENTION).await;
-    assert!(map.gaps.iter().any(|gap| gap.cause.contains("contention map was damaged")), "{map:?}");
+    assert!(
+        map.gaps
+            .iter()
+            .any(|gap| gap.cause.contains("contention map was damaged")),
+        "{map:?}"
+    );
     assert!(folder.join("000001.damaged").exists() && folder.join("summary.db.damaged").exists());
     let saved = eventually("the new file has the incident", TIMEOUT, &is_saved).await;
     assert_eq!(saved.cast_unsigned(), incident.id);

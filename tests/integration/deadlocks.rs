@@ -13,13 +13,20 @@ use zooscope_protocol::view::{Deadlock, FindingList};
 
 async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
     let is_confirmed = |deadlocks: &Vec<Deadlock>| deadlocks.len() == 1 && deadlocks[0].confirmed;
-    fixture.console.wait_for_json("/clusters/test/deadlocks", is_confirmed).await.remove(0)
+    fixture
+        .console
+        .wait_for_json("/clusters/test/deadlocks", is_confirmed)
+        .await
+        .remove(0)
 }
 
 #[tokio::test]
 async fn deadlock_is_reported_with_its_cycle() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
-    let (ann, bob) = (peer.connect_client("ann").await, peer.connect_client("bob").await);
+    let (ann, bob) = (
+        peer.connect_client("ann").await,
+        peer.connect_client("bob").await,
+    );
     let cleo = peer.connect_client("cleo").await;
     let ann_a = create_object(&peer, "ann", "Lock", "/a", json!({})).await;
     let ann_b = create_object(&peer, "ann", "Lock", "/b", json!({})).await;
@@ -29,38 +36,74 @@ async fn deadlock_is_reported_with_its_cycle() {
     peer.hold(&ann_a).await;
     peer.hold(&bob_b).await;
     acquire_in(&fixture, &peer, &ann_b, "/b", 2).await;
-    assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is not a deadlock");
+    assert_eq!(
+        get_deadlocks(&fixture).await,
+        Vec::new(),
+        "a single wait is not a deadlock"
+    );
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
-    fixture.console.wait_for_lock("/a", |lock| lock.blocked == 2).await;
+    fixture
+        .console
+        .wait_for_lock("/a", |lock| lock.blocked == 2)
+        .await;
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;
     let cycle: BTreeSet<_> = deadlock
         .members
         .iter()
         .map(|member| {
             let identity = member.identity.as_deref().unwrap_or_default();
-            (member.session.to_string(), identity, member.holds.as_str(), member.waits_for.as_str())
+            (
+                member.session.to_string(),
+                identity,
+                member.holds.as_str(),
+                member.waits_for.as_str(),
+            )
         })
         .collect();
-    assert_eq!(cycle, BTreeSet::from([(ann.clone(), "ann", "/a", "/b"), (bob.clone(), "bob", "/b", "/a")]));
+    assert_eq!(
+        cycle,
+        BTreeSet::from([
+            (ann.clone(), "ann", "/a", "/b"),
+            (bob.clone(), "bob", "/b", "/a")
+        ])
+    );
     // `/a` has two waiters and `/b` has one, so releasing `/b` is cheaper.
     let victim = deadlock.victim.expect("a victim");
-    assert_eq!((&victim.session.to_string(), victim.lock.as_str()), (&bob, "/b"), "{}", victim.sentence);
+    assert_eq!(
+        (&victim.session.to_string(), victim.lock.as_str()),
+        (&bob, "/b"),
+        "{}",
+        victim.sentence
+    );
 
     let graph = get_waits(&fixture).await;
-    let edges: BTreeSet<_> =
-        graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string())).collect();
+    let edges: BTreeSet<_> = graph
+        .edges
+        .iter()
+        .map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()))
+        .collect();
     let edge = |from: &String, to: &String| (from.clone(), to.clone());
-    assert!(edges.is_superset(&BTreeSet::from([edge(&ann, &bob), edge(&bob, &ann)])), "{edges:?}");
+    assert!(
+        edges.is_superset(&BTreeSet::from([edge(&ann, &bob), edge(&bob, &ann)])),
+        "{edges:?}"
+    );
     for node in &graph.sessions {
-        assert_eq!(node.deadlocked, node.session.to_string() != cleo, "{node:?}");
+        assert_eq!(
+            node.deadlocked,
+            node.session.to_string() != cleo,
+            "{node:?}"
+        );
     }
 
     // Delete the suggested znode.
     let observer = fixture.client().await;
     observer.delete(victim.member.as_str(), None).await.unwrap();
     peer.wait_for_state(&ann_b, ObjectState::Holding).await;
-    fixture.console.wait_for_json("/clusters/test/deadlocks", Vec::<Deadlock>::is_empty).await;
+    fixture
+        .console
+        .wait_for_json("/clusters/test/deadlocks", Vec::<Deadlock>::is_empty)
+        .await;
 }
 
 #[tokio::test]
@@ -71,7 +114,10 @@ async fn first_findings_reply_includes_old_deadlock() {
         peer.connect_client(client).await;
         let held = create_object(&peer, client, "Lock", first, json!({})).await;
         peer.hold(&held).await;
-        objects.push((create_object(&peer, client, "Lock", second, json!({})).await, second));
+        objects.push((
+            create_object(&peer, client, "Lock", second, json!({})).await,
+            second,
+        ));
     }
     for (object, path) in &objects {
         acquire_in(&fixture, &peer, object, path, 2).await;
@@ -79,20 +125,44 @@ async fn first_findings_reply_includes_old_deadlock() {
     // Nothing may ask the console or change the tree meanwhile.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let findings: FindingList = fixture.console.get_json("/clusters/test/findings").await;
-    let deadlocks = findings.rows.iter().filter(|finding| finding.code == "deadlock").count();
+    let deadlocks = findings
+        .rows
+        .iter()
+        .filter(|finding| finding.code == "deadlock")
+        .count();
     assert_eq!(deadlocks, 1, "{findings:?}");
 }
 
 #[tokio::test]
 async fn unnamed_kazoo_locks_do_not_deadlock() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
-    let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
-    let holder = create_object(&peer, "first", "Lock", "/unnamed", json!({"identifier": null})).await;
-    let waiter = create_object(&peer, "second", "Lock", "/unnamed", json!({"identifier": null})).await;
+    let (first, second) = (
+        peer.connect_client("first").await,
+        peer.connect_client("second").await,
+    );
+    let holder = create_object(
+        &peer,
+        "first",
+        "Lock",
+        "/unnamed",
+        json!({"identifier": null}),
+    )
+    .await;
+    let waiter = create_object(
+        &peer,
+        "second",
+        "Lock",
+        "/unnamed",
+        json!({"identifier": null}),
+    )
+    .await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/unnamed", 2).await;
     let lock = matching_lock(&fixture.console, &peer, "/unnamed").await;
-    assert_eq!((&lock.holders[0].identity, &lock.waiters[0].identity), (&None, &None));
+    assert_eq!(
+        (&lock.holders[0].identity, &lock.waiters[0].identity),
+        (&None, &None)
+    );
     assert_no_deadlock(&fixture, &[(&second, &first)]).await;
 }
 
@@ -101,7 +171,10 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let leases = || json!({"leases": 2});
     let p1 = peer.connect_client("p1").await;
-    let (p2, p3) = (peer.connect_client("p2").await, peer.connect_client("p3").await);
+    let (p2, p3) = (
+        peer.connect_client("p2").await,
+        peer.connect_client("p3").await,
+    );
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
     for client in ["p2", "p3"] {
@@ -118,10 +191,18 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
     let p3_lock = create_object(&peer, "p3", "Lock", "/lock", json!({})).await;
     acquire_in(&fixture, &peer, &p3_lock, "/lock", 3).await;
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;
-    let sessions: BTreeSet<_> = deadlock.members.iter().map(|member| member.session.to_string()).collect();
+    let sessions: BTreeSet<_> = deadlock
+        .members
+        .iter()
+        .map(|member| member.session.to_string())
+        .collect();
     assert!(sessions.contains(&p1), "{deadlock:?}");
     let graph = get_waits(&fixture).await;
-    let stuck = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session.to_string());
+    let stuck = graph
+        .sessions
+        .iter()
+        .filter(|node| node.deadlocked)
+        .map(|node| node.session.to_string());
     let stuck: BTreeSet<_> = stuck.collect();
     assert_eq!(stuck, BTreeSet::from([p1, p2, p3]));
 }
@@ -136,15 +217,29 @@ async fn diamond_of_waiters_is_not_a_deadlock() {
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
     for (index, client) in ["p2", "p3"].into_iter().enumerate() {
-        let semaphore = create_object(&peer, client, "Semaphore", "/semaphore", json!({"leases": 2})).await;
+        let semaphore = create_object(
+            &peer,
+            client,
+            "Semaphore",
+            "/semaphore",
+            json!({"leases": 2}),
+        )
+        .await;
         peer.hold(&semaphore).await;
         let lock = create_object(&peer, client, "Lock", "/lock", json!({})).await;
         acquire_in(&fixture, &peer, &lock, "/lock", index + 2).await;
     }
     matching_lock(&fixture.console, &peer, "/lock").await;
     let graph = get_waits(&fixture).await;
-    let first = graph.sessions.iter().find(|node| node.session.to_string() == p1).unwrap();
+    let first = graph
+        .sessions
+        .iter()
+        .find(|node| node.session.to_string() == p1)
+        .unwrap();
     assert_eq!((first.behind, first.root), (2, true), "{graph:?}");
     assert_eq!(get_deadlocks(&fixture).await, Vec::new());
-    assert!(graph.sessions.iter().all(|node| !node.deadlocked), "{graph:?}");
+    assert!(
+        graph.sessions.iter().all(|node| !node.deadlocked),
+        "{graph:?}"
+    );
 }

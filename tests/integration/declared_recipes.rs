@@ -29,14 +29,26 @@ fn billing_recipe_with(key: &str, value: Value) -> Value {
 
 async fn create_contender(client: &Client, lock: &str, host: &str) -> String {
     let data = json!({"owner": {"host": host}}).to_string();
-    create_sequential(client, &EPHEMERAL_SEQUENTIAL, &format!("{lock}/worker-1f-"), data.as_bytes()).await
+    create_sequential(
+        client,
+        &EPHEMERAL_SEQUENTIAL,
+        &format!("{lock}/worker-1f-"),
+        data.as_bytes(),
+    )
+    .await
 }
 
 #[tokio::test]
 async fn saved_recipe_recognises_locks_and_survives_restart() {
-    let Fixture { mut console, zookeeper } = Fixture::start().await;
+    let Fixture {
+        mut console,
+        zookeeper,
+    } = Fixture::start().await;
     let connect = zookeeper.connect();
-    let (first, second) = (zookeeper::client(&connect).await, zookeeper::client(&connect).await);
+    let (first, second) = (
+        zookeeper::client(&connect).await,
+        zookeeper::client(&connect).await,
+    );
     for lock in ["a", "b", "c"] {
         zookeeper::put(&first, &format!("/billing/eu/locks/{lock}"), b"").await;
     }
@@ -45,88 +57,189 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     console.wait_for_znode("/billing/eu/locks/c").await;
     console.wait_for_znode(&waiter).await;
 
-    let attempt = console.post("/clusters/test/recipes/try", &billing_recipe()).await;
+    let attempt = console
+        .post("/clusters/test/recipes/try", &billing_recipe())
+        .await;
     assert_eq!(attempt.status, 200, "{}", attempt.text);
     let trial: RecipeTrial = attempt.json();
     assert_eq!((trial.paths, trial.recognised), (3, 3), "{trial:?}");
     let found = &trial.matches[0];
     assert_eq!(
-        (found.path.as_str(), found.members, found.others, found.waiting),
+        (
+            found.path.as_str(),
+            found.members,
+            found.others,
+            found.waiting
+        ),
         ("/billing/eu/locks/a", 2, 0, 1)
     );
     assert_eq!(found.holders[0].path.as_str(), holder);
     assert_eq!(found.holders[0].identity.as_deref(), Some("h1"));
     let before: RecipesBody = console.get_json("/recipes").await;
-    assert_eq!((before.declared.len(), before.kept.len()), (0, 0), "a trial saves nothing");
-    let kazoo = before.known.iter().find(|known| known.recipe.0.contains(&"kazoo.Lock".to_owned())).unwrap();
-    assert_eq!((kazoo.kind, kazoo.confidence), (RecipeKind::Lock(LockKind::Mutex), Confidence::Certain));
+    assert_eq!(
+        (before.declared.len(), before.kept.len()),
+        (0, 0),
+        "a trial saves nothing"
+    );
+    let kazoo = before
+        .known
+        .iter()
+        .find(|known| known.recipe.0.contains(&"kazoo.Lock".to_owned()))
+        .unwrap();
+    assert_eq!(
+        (kazoo.kind, kazoo.confidence),
+        (RecipeKind::Lock(LockKind::Mutex), Confidence::Certain)
+    );
 
     let saved = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(saved.status, 200, "{}", saved.text);
     assert_eq!(saved.json::<RecipesBody>().kept, ["billing"]);
     // Declarations apply immediately.
-    let lock = console.lock("/billing/eu/locks/a").await.expect("the lock is recognised immediately").lock;
+    let lock = console
+        .lock("/billing/eu/locks/a")
+        .await
+        .expect("the lock is recognised immediately")
+        .lock;
     assert_eq!(
         (lock.recipe.to_string().as_str(), lock.confidence),
         ("declared.billing", Confidence::Declared)
     );
     assert_eq!((lock.held_by, lock.blocked), (1, 1));
-    assert_eq!(lock.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
+    assert_eq!(
+        lock.holders[0].session.unwrap().to_string(),
+        zookeeper::session_id(&first)
+    );
     assert_eq!(lock.waiters[0].waits_for.as_ref().unwrap().as_str(), holder);
-    let idle = console.lock("/billing/eu/locks/b").await.expect("an empty directory is a lock too").lock;
+    let idle = console
+        .lock("/billing/eu/locks/b")
+        .await
+        .expect("an empty directory is a lock too")
+        .lock;
     assert_eq!((idle.held_by, idle.blocked), (0, 0));
     let again = console.post("/recipes", &billing_recipe()).await;
-    assert_eq!((again.status, again.problem().code), (409, RefusalCode::RecipeExists));
+    assert_eq!(
+        (again.status, again.problem().code),
+        (409, RefusalCode::RecipeExists)
+    );
 
-    let (plan, _) = console.execute_action(&release_action(&lock.holders[0])).await;
-    assert!(matches!(plan.steps.as_slice(), [Step::Pin { .. }, Step::Delete { .. }]), "{:?}", plan.steps);
-    assert!(first.check_stat(&holder).await.unwrap().is_none(), "the holder's znode is deleted");
-    console.wait_for_lock("/billing/eu/locks/a", |lock| lock.holders[0].path.as_str() == waiter).await;
+    let (plan, _) = console
+        .execute_action(&release_action(&lock.holders[0]))
+        .await;
+    assert!(
+        matches!(
+            plan.steps.as_slice(),
+            [Step::Pin { .. }, Step::Delete { .. }]
+        ),
+        "{:?}",
+        plan.steps
+    );
+    assert!(
+        first.check_stat(&holder).await.unwrap().is_none(),
+        "the holder's znode is deleted"
+    );
+    console
+        .wait_for_lock("/billing/eu/locks/a", |lock| {
+            lock.holders[0].path.as_str() == waiter
+        })
+        .await;
 
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;
-    let lock = console.lock("/billing/eu/locks/a").await.expect("the recipe still exists").lock;
-    assert_eq!((lock.recipe.to_string().as_str(), lock.held_by), ("declared.billing", 1));
+    let lock = console
+        .lock("/billing/eu/locks/a")
+        .await
+        .expect("the recipe still exists")
+        .lock;
+    assert_eq!(
+        (lock.recipe.to_string().as_str(), lock.held_by),
+        ("declared.billing", 1)
+    );
 
     let narrow = billing_recipe_with("path", json!("/billing/eu/locks/a"));
     let reply = console.put("/recipes/billing", &narrow).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
-    assert!(console.lock("/billing/eu/locks/b").await.is_none(), "the new pattern does not match");
+    assert!(
+        console.lock("/billing/eu/locks/b").await.is_none(),
+        "the new pattern does not match"
+    );
     assert!(console.lock("/billing/eu/locks/a").await.is_some());
-    let reply = console.put("/recipes/billing", &billing_recipe_with("name", json!("invoices"))).await;
-    assert_eq!(reply.json::<RecipesBody>().kept, ["invoices"], "{}", reply.text);
+    let reply = console
+        .put(
+            "/recipes/billing",
+            &billing_recipe_with("name", json!("invoices")),
+        )
+        .await;
+    assert_eq!(
+        reply.json::<RecipesBody>().kept,
+        ["invoices"],
+        "{}",
+        reply.text
+    );
     let reply = console.put("/recipes/billing", &narrow).await;
-    assert_eq!((reply.status, reply.problem().code), (404, RefusalCode::NoRecipe));
-    assert_eq!(console.put("/recipes/invoices", &billing_recipe()).await.status, 200);
+    assert_eq!(
+        (reply.status, reply.problem().code),
+        (404, RefusalCode::NoRecipe)
+    );
+    assert_eq!(
+        console
+            .put("/recipes/invoices", &billing_recipe())
+            .await
+            .status,
+        200
+    );
 
     let deleted = console.delete("/recipes/billing").await;
     assert_eq!(deleted.status, 200, "{}", deleted.text);
     let lock = console.lock("/billing/eu/locks/a").await;
     assert!(lock.is_none_or(|body| body.lock.confidence != Confidence::Declared));
-    assert!(console.lock("/billing/eu/locks/b").await.is_none(), "an empty directory is not a lock");
+    assert!(
+        console.lock("/billing/eu/locks/b").await.is_none(),
+        "an empty directory is not a lock"
+    );
     let unknown = console.delete("/recipes/billing").await;
-    assert_eq!((unknown.status, unknown.problem().code), (404, RefusalCode::NoRecipe));
+    assert_eq!(
+        (unknown.status, unknown.problem().code),
+        (404, RefusalCode::NoRecipe)
+    );
 
     let audit = console.audit().await.items;
     let entries: Vec<_> = audit
         .iter()
         .rev()
         .filter(|entry| entry.cluster == "*")
-        .map(|entry| (entry.phase, entry.outcome.as_deref(), entry.detail.as_deref().unwrap_or_default()))
+        .map(|entry| {
+            (
+                entry.phase,
+                entry.outcome.as_deref(),
+                entry.detail.as_deref().unwrap_or_default(),
+            )
+        })
         .collect();
     assert_eq!(entries[0].0, AuditPhase::Intent);
     assert!(
         entries[0].2.contains("save the recipe `billing`") && entries[0].2.contains("path = "),
         "{entries:?}"
     );
-    assert_eq!((entries[1].0, entries[1].1), (AuditPhase::Outcome, Some("done")));
-    assert_eq!((entries[2].1, entries[3].1), (None, Some("refused")), "a repeated name");
+    assert_eq!(
+        (entries[1].0, entries[1].1),
+        (AuditPhase::Outcome, Some("done"))
+    );
+    assert_eq!(
+        (entries[2].1, entries[3].1),
+        (None, Some("refused")),
+        "a repeated name"
+    );
     assert!(
         entries[4].2.contains("change the recipe `billing`") && entries[4].2.contains("locks/a"),
         "{entries:?}"
     );
     let outcomes: Vec<_> = entries.iter().filter_map(|entry| entry.1).collect();
-    assert_eq!(outcomes, ["done", "refused", "done", "done", "refused", "done", "done", "refused"]);
+    assert_eq!(
+        outcomes,
+        [
+            "done", "refused", "done", "done", "refused", "done", "done", "refused"
+        ]
+    );
     assert_eq!(entries[13].2, "delete the recipe `billing`");
 }
 
@@ -148,18 +261,41 @@ async fn requeue_in_declared_queue_keeps_priority() {
     assert_eq!(console.post("/recipes", &jobs).await.status, 200);
     let items = console.wait_for_items("/billing/jobs", 3).await;
     let queue = console.queue("/billing/jobs").await.unwrap().queue;
-    assert_eq!((queue.kind, queue.confidence), (QueueKind::Priority, Confidence::Declared));
+    assert_eq!(
+        (queue.kind, queue.confidence),
+        (QueueKind::Priority, Confidence::Declared)
+    );
     let names: Vec<_> = items.iter().map(|item| item.name.as_str()).collect();
-    assert_eq!(names, ["p3-job-0000000002", "p7-job-0000000000", "p7-job-0000000001"]);
+    assert_eq!(
+        names,
+        [
+            "p3-job-0000000002",
+            "p7-job-0000000000",
+            "p7-job-0000000001"
+        ]
+    );
     let (_, executed) = console.execute_action(&requeue_action(&items[1])).await;
     let created = executed.created.unwrap();
     assert!(created.name().starts_with("p7-job-"), "{created}");
     assert_eq!(client.get_data(created.as_str()).await.unwrap().0, b"one");
     let expected = ["p3-job-0000000002", "p7-job-0000000001", created.name()];
-    eventually("the item is the last of its priority", TIMEOUT, async || {
-        let names: Vec<_> = console.items("/billing/jobs").await.into_iter().map(|item| item.name).collect();
-        if names == expected { Ok(()) } else { Err(names) }
-    })
+    eventually(
+        "the item is the last of its priority",
+        TIMEOUT,
+        async || {
+            let names: Vec<_> = console
+                .items("/billing/jobs")
+                .await
+                .into_iter()
+                .map(|item| item.name)
+                .collect();
+            if names == expected {
+                Ok(())
+            } else {
+                Err(names)
+            }
+        },
+    )
     .await;
 }
 
@@ -168,21 +304,75 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
     let Fixture { console, zookeeper } = Fixture::start().await;
     let with = billing_recipe_with;
     for (declaration, status, code, expected) in [
-        (with("name", json!("a b")), 422, RefusalCode::BadRecipe, "`name`"),
-        (with("path", json!("billing/*")), 422, RefusalCode::BadRecipe, "`path`"),
-        (with("members", json!("(")), 422, RefusalCode::BadRecipe, "`members`"),
-        (with("members", json!(r"(\w{999}){999}")), 422, RefusalCode::BadRecipe, "`members`"),
-        (with("kind", json!("semaphore")), 422, RefusalCode::BadRecipe, "`capacity`"),
-        (with("kind", json!("read_write")), 422, RefusalCode::BadRecipe, "`readers`"),
-        (with("kind", json!("priority_queue")), 422, RefusalCode::BadRecipe, "`members`"),
-        (with("kind", json!("barrier")), 400, RefusalCode::BadBody, "barrier"),
-        (with("capasity", json!(2)), 400, RefusalCode::BadBody, "capasity"),
+        (
+            with("name", json!("a b")),
+            422,
+            RefusalCode::BadRecipe,
+            "`name`",
+        ),
+        (
+            with("path", json!("billing/*")),
+            422,
+            RefusalCode::BadRecipe,
+            "`path`",
+        ),
+        (
+            with("members", json!("(")),
+            422,
+            RefusalCode::BadRecipe,
+            "`members`",
+        ),
+        (
+            with("members", json!(r"(\w{999}){999}")),
+            422,
+            RefusalCode::BadRecipe,
+            "`members`",
+        ),
+        (
+            with("kind", json!("semaphore")),
+            422,
+            RefusalCode::BadRecipe,
+            "`capacity`",
+        ),
+        (
+            with("kind", json!("read_write")),
+            422,
+            RefusalCode::BadRecipe,
+            "`readers`",
+        ),
+        (
+            with("kind", json!("priority_queue")),
+            422,
+            RefusalCode::BadRecipe,
+            "`members`",
+        ),
+        (
+            with("kind", json!("barrier")),
+            400,
+            RefusalCode::BadBody,
+            "barrier",
+        ),
+        (
+            with("capasity", json!(2)),
+            400,
+            RefusalCode::BadBody,
+            "capasity",
+        ),
     ] {
         for url in ["/clusters/test/recipes/try", "/recipes"] {
             let reply = console.post(url, &declaration).await;
             let problem = reply.problem();
-            assert_eq!((reply.status, problem.code), (status, code), "{declaration}: {}", reply.text);
-            assert!(problem.detail.contains(expected), "{declaration}: {}", problem.detail);
+            assert_eq!(
+                (reply.status, problem.code),
+                (status, code),
+                "{declaration}: {}",
+                reply.text
+            );
+            assert!(
+                problem.detail.contains(expected),
+                "{declaration}: {}",
+                problem.detail
+            );
         }
     }
     for (method, url) in [
@@ -191,36 +381,57 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
         ("PUT", "/recipes/a"),
         ("DELETE", "/recipes/a"),
     ] {
-        let reply = console.send(console.request(method, url).json(&billing_recipe())).await;
+        let reply = console
+            .send(console.request(method, url).json(&billing_recipe()))
+            .await;
         assert_eq!(
             (reply.status, reply.problem().code),
             (403, RefusalCode::ForeignRequest),
             "{method} {url}"
         );
     }
-    assert_eq!(console.get_json::<RecipesBody>("/recipes").await.declared, []);
+    assert_eq!(
+        console.get_json::<RecipesBody>("/recipes").await.declared,
+        []
+    );
     assert!(!console.data_dir().join("recipes.toml").exists());
-    assert_eq!(console.audit().await.items, [], "invalid recipes are not logged");
+    assert_eq!(
+        console.audit().await.items,
+        [],
+        "invalid recipes are not logged"
+    );
 
     let table = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
     let config = format!("read_only = true\n{table}");
     let mut console = Console::start_with_config(&zookeeper.connect(), &config).await;
     console.wait_until_live(TIMEOUT).await;
     let refused = console.post("/recipes", &billing_recipe()).await;
-    assert_eq!((refused.status, refused.problem().code), (403, RefusalCode::ReadOnly));
-    let attempt = console.post("/clusters/test/recipes/try", &billing_recipe()).await;
+    assert_eq!(
+        (refused.status, refused.problem().code),
+        (403, RefusalCode::ReadOnly)
+    );
+    let attempt = console
+        .post("/clusters/test/recipes/try", &billing_recipe())
+        .await;
     assert_eq!(attempt.status, 200, "a trial changes nothing");
     let body: RecipesBody = console.get_json("/recipes").await;
-    assert_eq!((body.declared[0].name.as_str(), body.kept.len()), ("ours", 0));
+    assert_eq!(
+        (body.declared[0].name.as_str(), body.kept.len()),
+        ("ours", 0)
+    );
     console.write_config(table);
     console.restart().await;
     let configured = console.delete("/recipes/ours").await;
-    assert_eq!((configured.status, configured.problem().code), (422, RefusalCode::NotAllowed));
+    assert_eq!(
+        (configured.status, configured.problem().code),
+        (422, RefusalCode::NotAllowed)
+    );
 }
 
 #[tokio::test]
 async fn invalid_recipe_in_config_exits_with_code_2() {
-    let check = async |table: &str| run_with_config("check-config", &format!("[[recipe]]\n{table}")).await;
+    let check =
+        async |table: &str| run_with_config("check-config", &format!("[[recipe]]\n{table}")).await;
     let valid = "name = 'ours'\npath = '/ours/*'\nkind = 'mutex'\nmembers = '.*'\n";
     assert_eq!(check(valid).await.0, Some(0));
     for (table, expected) in [
@@ -228,10 +439,16 @@ async fn invalid_recipe_in_config_exits_with_code_2() {
         (valid.replace("'.*'", "'('"), "recipe.ours.members"),
         (valid.replace("mutex", "semaphore"), "recipe.ours.capacity"),
         (valid.replace("mutex", "read_write"), "recipe.ours.readers"),
-        (valid.replace("mutex", "priority_queue"), "recipe.ours.members"),
+        (
+            valid.replace("mutex", "priority_queue"),
+            "recipe.ours.members",
+        ),
         (valid.replace("mutex", "barrier"), "recipe.0.kind"),
         (format!("{valid}capacity = 3"), "recipe.ours.capacity"),
-        (format!("{valid}identity = {{ json = 'host' }}"), "recipe.ours.identity"),
+        (
+            format!("{valid}identity = {{ json = 'host' }}"),
+            "recipe.ours.identity",
+        ),
         (format!("{valid}[[recipe]]\n{valid}"), "recipe.name"),
         (valid.replace("'ours'", "'o u r s'"), "recipe.name"),
     ] {

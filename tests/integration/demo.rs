@@ -24,7 +24,13 @@ const LOCKS: [&str; 13] = [
     "/app/rw/catalog",
     "/app/semaphores/uploads",
 ];
-const QUEUES: [&str; 5] = ["/jobs/audit", "/jobs/imports", "/jobs/mail", "/jobs/thumbs", "/jobs/webhooks"];
+const QUEUES: [&str; 5] = [
+    "/jobs/audit",
+    "/jobs/imports",
+    "/jobs/mail",
+    "/jobs/thumbs",
+    "/jobs/webhooks",
+];
 
 type Holders = BTreeMap<String, BTreeSet<String>>;
 
@@ -32,7 +38,10 @@ fn logged_holders(console: &Console) -> Holders {
     let log = std::fs::read_to_string(console.data_dir().join("clients.jsonl")).unwrap_or_default();
     let mut holders = Holders::new();
     // The last line may be incomplete.
-    for event in log.lines().filter_map(|line| serde_json::from_str::<ClientEvent>(line).ok()) {
+    for event in log
+        .lines()
+        .filter_map(|line| serde_json::from_str::<ClientEvent>(line).ok())
+    {
         let Some(lock) = event.lock else { continue };
         let held = holders.entry(lock).or_default();
         match event.event.as_str() {
@@ -47,42 +56,79 @@ fn logged_holders(console: &Console) -> Holders {
 async fn shown_holders(console: &Console) -> Holders {
     let page: Page<LockBody> = console.get_json("/clusters/demo/locks?limit=1000").await;
     let sessions = |body: &LockBody| {
-        body.lock.holders.iter().filter_map(|holder| Some(holder.session?.to_string())).collect()
+        body.lock
+            .holders
+            .iter()
+            .filter_map(|holder| Some(holder.session?.to_string()))
+            .collect()
     };
-    page.items.iter().map(|body| (body.lock.path.to_string(), sessions(body))).collect()
+    page.items
+        .iter()
+        .map(|body| (body.lock.path.to_string(), sessions(body)))
+        .collect()
 }
 
 #[tokio::test]
 async fn demo_locks_match_client_log() {
     let console = Console::start_demo().await;
-    eventually("the demo is live with all its locks and queues", Duration::from_secs(60), async || {
-        let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
-        let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
-        let queues: Vec<String> = queues.items.iter().map(|body| body.queue.path.to_string()).collect();
-        let locks: Vec<String> = shown_holders(&console).await.into_keys().collect();
-        let complete = LOCKS.iter().all(|lock| locks.iter().any(|known| known == lock))
-            && QUEUES.iter().all(|queue| queues.iter().any(|known| known == queue));
-        if complete && clusters[0].info.status == ClusterStatus::Live { Ok(()) } else { Err((locks, queues)) }
-    })
+    eventually(
+        "the demo is live with all its locks and queues",
+        Duration::from_secs(60),
+        async || {
+            let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
+            let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
+            let queues: Vec<String> = queues
+                .items
+                .iter()
+                .map(|body| body.queue.path.to_string())
+                .collect();
+            let locks: Vec<String> = shown_holders(&console).await.into_keys().collect();
+            let complete = LOCKS
+                .iter()
+                .all(|lock| locks.iter().any(|known| known == lock))
+                && QUEUES
+                    .iter()
+                    .all(|queue| queues.iter().any(|known| known == queue));
+            if complete && clusters[0].info.status == ClusterStatus::Live {
+                Ok(())
+            } else {
+                Err((locks, queues))
+            }
+        },
+    )
     .await;
 
     // Compare a lock only if its log did not change during the request.
     let mut matched = BTreeSet::new();
-    eventually("each lock matches the client log", Duration::from_secs(60), async || {
-        let before = logged_holders(&console);
-        let shown = shown_holders(&console).await;
-        let after = logged_holders(&console);
-        let none = BTreeSet::new();
-        for lock in LOCKS {
-            let sessions = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
-            // This lock is held only from time to time.
-            let held = !sessions(&after).is_empty() || lock == "/app/locks/nightly";
-            if held && sessions(&before) == sessions(&after) && sessions(&shown) == sessions(&after) {
-                matched.insert(lock);
+    eventually(
+        "each lock matches the client log",
+        Duration::from_secs(60),
+        async || {
+            let before = logged_holders(&console);
+            let shown = shown_holders(&console).await;
+            let after = logged_holders(&console);
+            let none = BTreeSet::new();
+            for lock in LOCKS {
+                let sessions = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
+                // This lock is held only from time to time.
+                let held = !sessions(&after).is_empty() || lock == "/app/locks/nightly";
+                if held
+                    && sessions(&before) == sessions(&after)
+                    && sessions(&shown) == sessions(&after)
+                {
+                    matched.insert(lock);
+                }
             }
-        }
-        let unmatched: Vec<_> = LOCKS.iter().filter(|lock| !matched.contains(*lock)).collect();
-        if unmatched.is_empty() { Ok(()) } else { Err((format!("{unmatched:?}"), before, shown)) }
-    })
+            let unmatched: Vec<_> = LOCKS
+                .iter()
+                .filter(|lock| !matched.contains(*lock))
+                .collect();
+            if unmatched.is_empty() {
+                Ok(())
+            } else {
+                Err((format!("{unmatched:?}"), before, shown))
+            }
+        },
+    )
     .await;
 }

@@ -6,7 +6,8 @@ use harness::requirements::package_file;
 use serde_json::Value;
 
 fn read_file(path: &str) -> String {
-    std::fs::read_to_string(package_file("..").join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+    std::fs::read_to_string(package_file("..").join(path))
+        .unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Compatible with Apache-2.0.
@@ -35,14 +36,22 @@ fn dependencies_come_from_registry_with_hash() {
     let mut packages = 0;
     for part in lock.split("[[package]]").skip(1) {
         let value = |key: &str| {
-            let line = part.lines().find_map(|line| line.strip_prefix(&format!("{key} = ")));
+            let line = part
+                .lines()
+                .find_map(|line| line.strip_prefix(&format!("{key} = ")));
             line.map(|value| value.trim_matches('"').to_owned())
         };
         let name = value("name").unwrap();
         match value("source") {
-            None => assert!(name.starts_with("zooscope") || name == "bundle", "{name} has no source"),
+            None => assert!(
+                name.starts_with("zooscope") || name == "bundle",
+                "{name} has no source"
+            ),
             Some(source) => {
-                assert_eq!(source, "registry+https://github.com/rust-lang/crates.io-index", "{name}");
+                assert_eq!(
+                    source, "registry+https://github.com/rust-lang/crates.io-index",
+                    "{name}"
+                );
                 assert_eq!(value("checksum").map(|sum| sum.len()), Some(64), "{name}");
                 packages += 1;
             }
@@ -59,21 +68,34 @@ fn licences_allow_distribution() {
         .current_dir(package_file(".."))
         .output()
         .unwrap();
-    assert!(metadata.status.success(), "{}", String::from_utf8_lossy(&metadata.stderr));
+    assert!(
+        metadata.status.success(),
+        "{}",
+        String::from_utf8_lossy(&metadata.stderr)
+    );
     let metadata: Value = serde_json::from_slice(&metadata.stdout).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
     assert!(packages.len() > 200);
     for package in packages {
-        let licence = package["license"].as_str().unwrap_or_default().replace('/', " OR ");
+        let licence = package["license"]
+            .as_str()
+            .unwrap_or_default()
+            .replace('/', " OR ");
         // `OR` needs one allowed licence, `AND` needs all.
         let any_allowed = licence.split(" OR ").any(|alternative| {
-            alternative.split(" AND ").all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' '])))
+            alternative
+                .split(" AND ")
+                .all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' '])))
         });
         let all_allowed = licence.split(" AND ").all(|part| {
             part.split(" OR ")
                 .any(|alternative| LICENCES.contains(&alternative.trim_matches(['(', ')', ' '])))
         });
-        assert!(any_allowed || all_allowed, "{} is under `{licence}`", package["name"]);
+        assert!(
+            any_allowed || all_allowed,
+            "{} is under `{licence}`",
+            package["name"]
+        );
     }
 }
 
@@ -81,24 +103,37 @@ fn licences_allow_distribution() {
 fn no_crate_allows_unsafe_code() {
     let workspace = read_file("Cargo.toml");
     assert!(workspace.contains("unsafe_code = \"forbid\""));
-    let members = workspace.lines().find_map(|line| line.strip_prefix("members = [")).unwrap();
-    let members: Vec<_> =
-        members.trim_end_matches(']').split(", ").map(|member| member.trim_matches('"')).collect();
+    let members = workspace
+        .lines()
+        .find_map(|line| line.strip_prefix("members = ["))
+        .unwrap();
+    let members: Vec<_> = members
+        .trim_end_matches(']')
+        .split(", ")
+        .map(|member| member.trim_matches('"'))
+        .collect();
     assert!(members.len() >= 6, "{members:?}");
     for member in members {
         let manifest = read_file(&format!("{member}/Cargo.toml"));
         let forbids = manifest.contains("unsafe_code = \"forbid\"");
-        assert!(forbids || manifest.contains("[lints]\nworkspace = true"), "{member}");
+        assert!(
+            forbids || manifest.contains("[lints]\nworkspace = true"),
+            "{member}"
+        );
     }
 }
 
 #[test]
 fn builds_use_lock_file() {
     let makefile = read_file("Makefile");
-    let cargo =
-        makefile.lines().filter(|line| line.trim_start().starts_with("cargo ") && !line.contains("fmt"));
+    let cargo = makefile
+        .lines()
+        .filter(|line| line.trim_start().starts_with("cargo ") && !line.contains("fmt"));
     assert!(read_file(".cargo/config.toml").contains("bundle = \"run --locked "));
     for line in cargo {
-        assert!(line.contains("--locked") || line.contains("cargo bundle"), "{line}");
+        assert!(
+            line.contains("--locked") || line.contains("cargo bundle"),
+            "{line}"
+        );
     }
 }

@@ -13,11 +13,20 @@ use zooscope_protocol::Role;
 use crate::routes::{example_url, routes};
 
 fn terminate(console: &Console) {
-    assert!(Command::new("kill").arg(console.pid().to_string()).status().unwrap().success());
+    assert!(
+        Command::new("kill")
+            .arg(console.pid().to_string())
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 async fn wait_for_exit(console: &mut Console) {
-    eventually("the console exits", TIMEOUT, async || (!console.is_running()).then_some(()).ok_or(())).await;
+    eventually("the console exits", TIMEOUT, async || {
+        (!console.is_running()).then_some(()).ok_or(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -29,28 +38,59 @@ async fn key_works_once_and_guards_every_route() {
     let link = console.wait_for_word("?key=", 0).await;
     let origin = link.split_once("/?").unwrap().0;
     for (method, path) in routes().into_iter().chain([("GET".into(), "/".into())]) {
-        let request = HTTP.request(method.parse().unwrap(), format!("{origin}{}", example_url(&path)));
-        let response = request.header("origin", origin).header("x-zooscope", "1").send().await.unwrap();
+        let request = HTTP.request(
+            method.parse().unwrap(),
+            format!("{origin}{}", example_url(&path)),
+        );
+        let response = request
+            .header("origin", origin)
+            .header("x-zooscope", "1")
+            .send()
+            .await
+            .unwrap();
         assert_eq!(
             response.status(),
-            if ["/healthz", "/readyz"].contains(&&*path) { 200 } else { 401 },
+            if ["/healthz", "/readyz"].contains(&&*path) {
+                200
+            } else {
+                401
+            },
             "{method} {path}"
         );
     }
     let response = HTTP.get(&link).send().await.unwrap();
-    let cookie = response.headers()["set-cookie"].to_str().unwrap().split(';').next().unwrap();
-    let request =
-        HTTP.get(format!("{origin}/api/v1/session")).header("cookie", cookie).header("host", "any.example");
-    assert_eq!(request.send().await.unwrap().json::<Value>().await.unwrap()["role"], "viewer");
+    let cookie = response.headers()["set-cookie"]
+        .to_str()
+        .unwrap()
+        .split(';')
+        .next()
+        .unwrap();
+    let request = HTTP
+        .get(format!("{origin}/api/v1/session"))
+        .header("cookie", cookie)
+        .header("host", "any.example");
+    assert_eq!(
+        request.send().await.unwrap().json::<Value>().await.unwrap()["role"],
+        "viewer"
+    );
     assert_eq!(HTTP.get(&link).send().await.unwrap().status(), 401);
-    assert_eq!(HTTP.get(console.wait_for_word("?key=", 1).await).send().await.unwrap().status(), 303);
+    assert_eq!(
+        HTTP.get(console.wait_for_word("?key=", 1).await)
+            .send()
+            .await
+            .unwrap()
+            .status(),
+        303
+    );
 }
 
 #[tokio::test]
 async fn config_names_sources_and_hides_secrets() {
     let folder = tempfile::tempdir().unwrap();
-    let text =
-        format!("[history]\nkeep_days = 3\nmax_mib = 9\n{}", users_config(&[("ann", Role::Admin, false)]));
+    let text = format!(
+        "[history]\nkeep_days = 3\nmax_mib = 9\n{}",
+        users_config(&[("ann", Role::Admin, false)])
+    );
     let file = write_private_file(folder.path(), "own.toml", &text);
     let variables = [
         ("ZOOSCOPE__HISTORY__KEEP_DAYS", "7"),
@@ -59,9 +99,18 @@ async fn config_names_sources_and_hides_secrets() {
         ("ZOOSCOPE_ZOOKEEPER", "a=h:1;b=h:2"),
         ("ZOOSCOPE_PORT", "tcp://10.0.0.1:9180"),
     ];
-    let arguments = ["config", "--config", file.to_str().unwrap(), "--listen", "127.0.0.1:2"];
+    let arguments = [
+        "config",
+        "--config",
+        file.to_str().unwrap(),
+        "--listen",
+        "127.0.0.1:2",
+    ];
     let (code, output) = run_command_with_env(&arguments, &variables).await;
-    assert!(code == Some(0) && !output.contains("canary") && !output.contains("argon2"), "{output}");
+    assert!(
+        code == Some(0) && !output.contains("canary") && !output.contains("argon2"),
+        "{output}"
+    );
     for (setting, source) in [
         ("history.keep_days = 7", "ZOOSCOPE__HISTORY__KEEP_DAYS"),
         ("history.max_mib = 9", "own.toml"),
@@ -71,7 +120,9 @@ async fn config_names_sources_and_hides_secrets() {
         ("auth.mode = \"static\"", "own.toml"),
     ] {
         assert!(
-            output.lines().any(|line| line.starts_with(setting) && line.ends_with(source)),
+            output
+                .lines()
+                .any(|line| line.starts_with(setting) && line.ends_with(source)),
             "{setting}: {output}"
         );
     }
@@ -106,35 +157,67 @@ async fn newer_data_folder_is_refused() {
     let mut console = Console::start(NO_ZOOKEEPER).await;
     console.kill();
     let folder = console.data_dir();
-    let format: u32 = std::fs::read_to_string(folder.join("format")).unwrap().trim().parse().unwrap();
+    let format: u32 = std::fs::read_to_string(folder.join("format"))
+        .unwrap()
+        .trim()
+        .parse()
+        .unwrap();
     std::fs::write(folder.join("format"), (format + 1).to_string()).unwrap();
-    let (code, output) =
-        run_command(&["--listen", "127.0.0.1:0", "--data-dir", folder.to_str().unwrap()]).await;
-    assert!(code == Some(2) && output.contains("newer version of Zooscope"), "{output}");
+    let (code, output) = run_command(&[
+        "--listen",
+        "127.0.0.1:0",
+        "--data-dir",
+        folder.to_str().unwrap(),
+    ])
+    .await;
+    assert!(
+        code == Some(2) && output.contains("newer version of Zooscope"),
+        "{output}"
+    );
 }
 
 #[tokio::test]
 async fn ops_listener_hides_paths_and_reports_shutdown() {
     let port = unused_port();
     let top = format!("ops_listen = '127.0.0.1:{port}'\ndrain_s = 4\n");
-    let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n[[metric]]\npath = '/**'\n";
+    let rules =
+        "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n[[metric]]\npath = '/**'\n";
     let mut fixture = Fixture::start_with_users(&top, rules, "").await;
     let client = fixture.client().await;
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, lock, b"").await;
-        client.create(&format!("{lock}/{}", kazoo_contender(0)), b"", &EPHEMERAL).await.unwrap();
+        client
+            .create(&format!("{lock}/{}", kazoo_contender(0)), b"", &EPHEMERAL)
+            .await
+            .unwrap();
     }
     let wait_for = async |path: &str, text: &str| {
         eventually(text, TIMEOUT, async || {
-            let reply = fixture.console.send(HTTP.get(format!("http://127.0.0.1:{port}{path}"))).await;
-            if reply.text.contains(text) { Ok(reply) } else { Err(reply.text) }
+            let reply = fixture
+                .console
+                .send(HTTP.get(format!("http://127.0.0.1:{port}{path}")))
+                .await;
+            if reply.text.contains(text) {
+                Ok(reply)
+            } else {
+                Err(reply.text)
+            }
         })
         .await
     };
-    assert!(!wait_for("/metrics", "/open/lock").await.text.contains("hidden"));
+    assert!(
+        !wait_for("/metrics", "/open/lock")
+            .await
+            .text
+            .contains("hidden")
+    );
     terminate(&fixture.console);
     assert_eq!(wait_for("/readyz", "stopping").await.status, 503);
-    assert_eq!(fixture.console.get("/login").await.status, 200, "it still serves");
+    assert_eq!(
+        fixture.console.get("/login").await.status,
+        200,
+        "it still serves"
+    );
     wait_for_exit(&mut fixture.console).await;
 }
 
@@ -155,5 +238,9 @@ async fn restart_keeps_only_valid_sessions() {
     console.limit_file_size(Some(1));
     assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
     console.restart().await;
-    assert_eq!(status(&ann).await, 401, "signed out on a full disk, right before a crash");
+    assert_eq!(
+        status(&ann).await,
+        401,
+        "signed out on a full disk, right before a crash"
+    );
 }

@@ -15,7 +15,8 @@ use crate::auth::start_with_users;
 
 async fn wait_for_children(user: &ApiClient, path: &str, count: u64) {
     let url = format!("/clusters/test/children?path={path}");
-    user.wait_for_json(&url, |page: &Value| page["total"] == count).await;
+    user.wait_for_json(&url, |page: &Value| page["total"] == count)
+        .await;
 }
 
 /// The uncompressed lines.
@@ -23,32 +24,54 @@ async fn read_lines(response: reqwest::Response) -> Vec<String> {
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()[CONTENT_TYPE], "application/gzip");
     let mut text = String::new();
-    GzDecoder::new(&*response.bytes().await.unwrap()).read_to_string(&mut text).unwrap();
+    GzDecoder::new(&*response.bytes().await.unwrap())
+        .read_to_string(&mut text)
+        .unwrap();
     text.lines().map(str::to_owned).collect()
 }
 
 async fn export(user: &ApiClient, query: &str) -> Vec<String> {
-    read_lines(user.request("GET", &format!("/clusters/test/export?{query}")).send().await.unwrap()).await
+    read_lines(
+        user.request("GET", &format!("/clusters/test/export?{query}"))
+            .send()
+            .await
+            .unwrap(),
+    )
+    .await
 }
 
 /// The lines of the znodes, after checking their number and checksum.
 fn znodes(lines: &[String]) -> Vec<Value> {
-    let [_, znodes @ .., end] = lines else { panic!("{lines:?}") };
+    let [_, znodes @ .., end] = lines else {
+        panic!("{lines:?}")
+    };
     let text: String = znodes.iter().map(|line| format!("{line}\n")).collect();
     let end: Value = serde_json::from_str(end).unwrap();
-    assert_eq!(end, json!({"znodes": znodes.len(), "sha256": hex_sha256(&text)}));
-    znodes.iter().map(|line| serde_json::from_str(line).unwrap()).collect()
+    assert_eq!(
+        end,
+        json!({"znodes": znodes.len(), "sha256": hex_sha256(&text)})
+    );
+    znodes
+        .iter()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 fn data(line: &Value) -> Vec<u8> {
     match line["text"].as_str() {
         Some(text) => text.as_bytes().to_vec(),
-        None => serde_json::from_value::<Bytes>(line["base64"].clone()).unwrap().0,
+        None => {
+            serde_json::from_value::<Bytes>(line["base64"].clone())
+                .unwrap()
+                .0
+        }
     }
 }
 
 fn noise(length: u32) -> Vec<u8> {
-    (0..length).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
+    (0..length)
+        .map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8)
+        .collect()
 }
 
 async fn create_app(client: &Client) {
@@ -65,11 +88,20 @@ async fn create_app(client: &Client) {
         zookeeper::put(client, path, &data).await;
     }
     for _ in 0..3 {
-        let path = create_sequential(client, &zookeeper::PERSISTENT_SEQUENTIAL, "/app/empty/n-", b"").await;
+        let path = create_sequential(
+            client,
+            &zookeeper::PERSISTENT_SEQUENTIAL,
+            "/app/empty/n-",
+            b"",
+        )
+        .await;
         client.delete(&path, None).await.unwrap();
     }
     // This comes last, so that a mirror with all children of `/app` has the earlier changes, too.
-    client.create("/app/ephemeral", b"", &EPHEMERAL).await.unwrap();
+    client
+        .create("/app/ephemeral", b"", &EPHEMERAL)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -86,30 +118,61 @@ async fn export_has_exact_data_of_every_znode() {
         (&json!("zooscope.tree.1"), &json!("/app"), &json!(true))
     );
     let exported = znodes(&lines);
-    let paths: Vec<&str> = exported.iter().map(|line| line["path"].as_str().unwrap()).collect();
-    assert_eq!(paths[..4], ["/app", "/app/a", "/app/a/b", "/app/a-b"], "parents precede their children");
+    let paths: Vec<&str> = exported
+        .iter()
+        .map(|line| line["path"].as_str().unwrap())
+        .collect();
+    assert_eq!(
+        paths[..4],
+        ["/app", "/app/a", "/app/a/b", "/app/a-b"],
+        "parents precede their children"
+    );
     let stored = zookeeper::walk(&client, "/app").await;
     assert_eq!(exported.len(), stored.len());
     for line in &exported {
         let path = line["path"].as_str().unwrap();
         assert!(data(line) == stored[path].data, "{path}");
-        assert_eq!(line["acl"], json!([{"scheme": "world", "id": "anyone", "permissions": 31}]), "{path}");
+        assert_eq!(
+            line["acl"],
+            json!([{"scheme": "world", "id": "anyone", "permissions": 31}]),
+            "{path}"
+        );
         assert_eq!(line.get("changed"), None, "{path}");
         let session = (path == "/app/ephemeral").then(|| zookeeper::session_id(&client));
         assert_eq!(line["session"].as_str(), session.as_deref(), "{path}");
     }
-    let empty = exported.iter().find(|line| line["path"] == "/app/empty").unwrap();
-    assert_eq!(empty["children_created"], 3, "the next sequential child gets this number");
+    let empty = exported
+        .iter()
+        .find(|line| line["path"] == "/app/empty")
+        .unwrap();
+    assert_eq!(
+        empty["children_created"], 3,
+        "the next sequential child gets this number"
+    );
 
-    assert_eq!(export(console, "path=/app").await[1..], lines[1..], "nothing has changed");
+    assert_eq!(
+        export(console, "path=/app").await[1..],
+        lines[1..],
+        "nothing has changed"
+    );
     let without_acls = znodes(&export(console, "path=/app&acl=false").await);
     assert!(without_acls.iter().all(|line| line.get("acl").is_none()));
     assert!(znodes(&export(console, "path=/").await).len() > exported.len());
     let entries = fixture.console.audit().await.items;
-    let entry = entries.iter().filter(|entry| entry.kind == "export").nth(1).unwrap();
-    assert_eq!((entry.cluster.as_str(), entry.path.as_deref()), ("test", Some("/app")));
+    let entry = entries
+        .iter()
+        .filter(|entry| entry.kind == "export")
+        .nth(1)
+        .unwrap();
+    assert_eq!(
+        (entry.cluster.as_str(), entry.path.as_deref()),
+        ("test", Some("/app"))
+    );
     let foreign = console.request("GET", "/clusters/test/export?path=/app");
-    let foreign = fixture.console.send(foreign.header("sec-fetch-site", "cross-site")).await;
+    let foreign = fixture
+        .console
+        .send(foreign.header("sec-fetch-site", "cross-site"))
+        .await;
     assert_eq!(foreign.problem().code, RefusalCode::ForeignRequest);
 }
 
@@ -125,13 +188,29 @@ async fn change_during_export_is_marked() {
     let bob = fixture.console.sign_in("bob").await;
     wait_for_children(&bob, "/slow", 18).await;
     // The response starts before the ACLs are read.
-    let response = bob.request("GET", "/clusters/test/export?path=/slow").send().await.unwrap();
-    client.set_data("/slow/replaced", b"new", None).await.unwrap();
+    let response = bob
+        .request("GET", "/clusters/test/export?path=/slow")
+        .send()
+        .await
+        .unwrap();
+    client
+        .set_data("/slow/replaced", b"new", None)
+        .await
+        .unwrap();
     client.delete("/slow/deleted", None).await.unwrap();
     let exported = znodes(&read_lines(response).await);
-    let [.., deleted, replaced, same] = exported.as_slice() else { panic!("{exported:?}") };
-    assert_eq!((&deleted["changed"], deleted.get("base64")), (&json!(true), None), "{deleted}");
-    assert_eq!((&replaced["changed"], &replaced["text"]), (&json!(true), &json!("new")));
+    let [.., deleted, replaced, same] = exported.as_slice() else {
+        panic!("{exported:?}")
+    };
+    assert_eq!(
+        (&deleted["changed"], deleted.get("base64")),
+        (&json!(true), None),
+        "{deleted}"
+    );
+    assert_eq!(
+        (&replaced["changed"], &replaced["text"]),
+        (&json!(true), &json!("new"))
+    );
     assert_eq!((same.get("changed"), data(same)), (None, noise(10_000)));
 }
 
@@ -151,18 +230,45 @@ async fn export_has_no_hidden_or_masked_data() {
         zookeeper::put(&client, path, data.as_bytes()).await;
     }
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
-    let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
-    client.create("/app/secured", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
+    let acls = [
+        Acl::new(Permission::ALL, AuthId::anyone()),
+        Acl::new(Permission::READ, app),
+    ];
+    client
+        .create(
+            "/app/secured",
+            b"x",
+            &CreateMode::Persistent.with_acls(Acls::new(&acls)),
+        )
+        .await
+        .unwrap();
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     wait_for_children(&bob, "/app", 4).await;
     let lines = export(&vic, "path=/app").await;
     let text = lines.join("\n");
-    assert!(["canary", "hidden", "aGFzaC1"].iter().all(|secret| !text.contains(secret)), "{text}");
-    let omitted = znodes(&lines).into_iter().filter(|line| line["omitted"] == "masked");
-    let paths: Vec<_> = omitted.map(|line| line["path"].as_str().unwrap().to_owned()).collect();
-    assert_eq!(paths, ["/app/masked", "/app/masked/long", "/app/masked/short"]);
+    assert!(
+        ["canary", "hidden", "aGFzaC1"]
+            .iter()
+            .all(|secret| !text.contains(secret)),
+        "{text}"
+    );
+    let omitted = znodes(&lines)
+        .into_iter()
+        .filter(|line| line["omitted"] == "masked");
+    let paths: Vec<_> = omitted
+        .map(|line| line["path"].as_str().unwrap().to_owned())
+        .collect();
+    assert_eq!(
+        paths,
+        ["/app/masked", "/app/masked/long", "/app/masked/short"]
+    );
     let text = export(&bob, "path=/app").await.join("\n");
-    assert!(["canary", "hidden", "aGFzaC1"].iter().all(|secret| text.contains(secret)), "{text}");
+    assert!(
+        ["canary", "hidden", "aGFzaC1"]
+            .iter()
+            .all(|secret| text.contains(secret)),
+        "{text}"
+    );
     for path in ["/app/hidden", "/app/nowhere"] {
         let reply = vic.get(&format!("/clusters/test/export?path={path}")).await;
         assert_eq!(reply.problem().code, RefusalCode::NoNode, "{path}");
@@ -183,17 +289,38 @@ async fn download_has_exact_data() {
     let (headers, etag) = (response.headers().clone(), response.headers()[ETAG].clone());
     assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
     let disposition = headers[CONTENT_DISPOSITION].to_str().unwrap();
-    assert!(disposition.starts_with("attachment; filename=\"a__b_.json\""), "{disposition}");
+    assert!(
+        disposition.starts_with("attachment; filename=\"a__b_.json\""),
+        "{disposition}"
+    );
     assert!(response.bytes().await.unwrap() == stored);
-    let conditional_get =
-        async || console.request("GET", &url).header(IF_NONE_MATCH, &etag).send().await.unwrap();
+    let conditional_get = async || {
+        console
+            .request("GET", &url)
+            .header(IF_NONE_MATCH, &etag)
+            .send()
+            .await
+            .unwrap()
+    };
     assert_eq!(conditional_get().await.status(), 304);
-    client.set_data("/files/a \"b\".json", b"new", None).await.unwrap();
+    client
+        .set_data("/files/a \"b\".json", b"new", None)
+        .await
+        .unwrap();
     assert_eq!(conditional_get().await.bytes().await.unwrap(), "new");
 
-    client.set_data("/files/a \"b\".json", &stored, None).await.unwrap();
-    for (query, length) in [("", 262_144), ("&bytes=10", 10), ("&bytes=1048576", 900_000)] {
-        let node: Node = console.get_json(&format!("/clusters/test/node?path={path}{query}")).await;
+    client
+        .set_data("/files/a \"b\".json", &stored, None)
+        .await
+        .unwrap();
+    for (query, length) in [
+        ("", 262_144),
+        ("&bytes=10", 10),
+        ("&bytes=1048576", 900_000),
+    ] {
+        let node: Node = console
+            .get_json(&format!("/clusters/test/node?path={path}{query}"))
+            .await;
         assert!(node.data.0 == stored[..length], "{query}");
         assert_eq!(node.truncated, length < stored.len(), "{query}");
     }

@@ -21,12 +21,21 @@ async fn lock_finding_follows_configured_threshold() {
     let kazoo = fixture.kazoo().await;
     let lenient = Console::start_with_config(&fixture.zookeeper.connect(), high).await;
     lenient.wait_until_live(TIMEOUT).await;
-    kazoo.queue_for_lock(&fixture.client().await, "/reports/nightly", &["holder", "waiter"]).await;
+    kazoo
+        .queue_for_lock(
+            &fixture.client().await,
+            "/reports/nightly",
+            &["holder", "waiter"],
+        )
+        .await;
 
     let findings = async |console: &Console| -> Vec<(String, Severity)> {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
-        let is_this_lock =
-            |about: &FindingSubject| about.path().is_some_and(|path| path.as_str() == "/reports/nightly");
+        let is_this_lock = |about: &FindingSubject| {
+            about
+                .path()
+                .is_some_and(|path| path.as_str() == "/reports/nightly")
+        };
         list.rows
             .into_iter()
             .filter(|finding| is_this_lock(&finding.about))
@@ -35,12 +44,21 @@ async fn lock_finding_follows_configured_threshold() {
     };
     eventually("both findings exist", TIMEOUT, async || {
         let findings = findings(&fixture.console).await;
-        let expected = [("held_long", Severity::Warn), ("waiting_long", Severity::Info)];
-        let all = expected.iter().all(|(code, severity)| findings.contains(&((*code).to_owned(), *severity)));
+        let expected = [
+            ("held_long", Severity::Warn),
+            ("waiting_long", Severity::Info),
+        ];
+        let all = expected
+            .iter()
+            .all(|(code, severity)| findings.contains(&((*code).to_owned(), *severity)));
         if all { Ok(()) } else { Err(findings) }
     })
     .await;
-    assert_eq!(findings(&lenient).await, [], "other thresholds create no findings");
+    assert_eq!(
+        findings(&lenient).await,
+        [],
+        "other thresholds create no findings"
+    );
 }
 
 #[tokio::test]
@@ -48,8 +66,12 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     let fixture = Fixture::start_with(options(), THRESHOLDS).await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
-    let session = kazoo.create_client("slow", "LockingQueue", "/workers/reports", json!({})).await;
-    kazoo.create_client("failing", "LockingQueue", "/workers/mail", json!({})).await;
+    let session = kazoo
+        .create_client("slow", "LockingQueue", "/workers/reports", json!({}))
+        .await;
+    kazoo
+        .create_client("failing", "LockingQueue", "/workers/mail", json!({}))
+        .await;
     kazoo.put("slow", "a long report").await;
     assert_eq!(kazoo.take("slow").await, "a long report");
     kazoo.put("failing", "poison").await;
@@ -57,7 +79,9 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     let fail = async {
         while kazoo.take("failing").await.is_string() {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            kazoo.command(json!({"do": "give_back", "object": "failing"})).await;
+            kazoo
+                .command(json!({"do": "give_back", "object": "failing"}))
+                .await;
             // Without this pause, the console would have only a millisecond to move the item.
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -69,11 +93,24 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     };
     // Ends when the item has been moved away.
     tokio::join!(fail, act);
-    let taken = console.wait_for_items("/workers/reports", 1).await.remove(0);
-    assert_eq!(refusal_code(console, &dead_letter_action(&taken)).await, RefusalCode::Taken);
+    let taken = console
+        .wait_for_items("/workers/reports", 1)
+        .await
+        .remove(0);
+    assert_eq!(
+        refusal_code(console, &dead_letter_action(&taken)).await,
+        RefusalCode::Taken
+    );
     let client = fixture.client().await;
-    let items = count_items(&client, &["/workers/mail/entries", "/workers/mail-dead-letter"]).await;
-    assert_eq!(items.into_iter().collect::<Vec<_>>(), [("poison".to_owned(), 1)]);
+    let items = count_items(
+        &client,
+        &["/workers/mail/entries", "/workers/mail-dead-letter"],
+    )
+    .await;
+    assert_eq!(
+        items.into_iter().collect::<Vec<_>>(),
+        [("poison".to_owned(), 1)]
+    );
 }
 
 /// The item has changed since the operator saw it.
@@ -85,14 +122,29 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
     tokio::time::sleep(Duration::from_secs(1)).await;
     let (_, executed) = console.execute_action(&dead_letter_action(&item)).await;
     let letter = executed.created.expect("the item was moved");
-    assert_eq!(letter.parent(), ZnodePath::parse(&format!("{queue}-dead-letter")).ok());
+    assert_eq!(
+        letter.parent(),
+        ZnodePath::parse(&format!("{queue}-dead-letter")).ok()
+    );
     let origin = eventually("the letter has its origin", TIMEOUT, async || {
-        let letter = console.wait_for_items(&format!("{queue}-dead-letter"), 1).await.remove(0);
+        let letter = console
+            .wait_for_items(&format!("{queue}-dead-letter"), 1)
+            .await
+            .remove(0);
         letter.dead_letter_origin.ok_or(letter.name)
     })
     .await;
-    let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
+    let log: AuditAction = console
+        .get_json(&format!("/audit/{}", executed.audit_id))
+        .await;
     let end = log.lines.last().expect("an outcome");
-    assert_eq!(end.path, Some(origin.origin.to_string()), "the log has the item's last znode");
-    assert_eq!(end.identity.map(|identity| identity.czxid), Some(origin.czxid));
+    assert_eq!(
+        end.path,
+        Some(origin.origin.to_string()),
+        "the log has the item's last znode"
+    );
+    assert_eq!(
+        end.identity.map(|identity| identity.czxid),
+        Some(origin.czxid)
+    );
 }

@@ -18,14 +18,21 @@ use crate::connection_limits::read_until_closed;
 
 fn tls_config(authority: &CertificateAuthority) -> String {
     let files = authority.issue_certificate("127.0.0.1");
-    format!("[tls]\ncertificate = '{}'\nkey = '{}'\n", files.certificate.display(), files.key.display())
+    format!(
+        "[tls]\ncertificate = '{}'\nkey = '{}'\n",
+        files.certificate.display(),
+        files.key.display()
+    )
 }
 
 #[tokio::test]
 async fn insecure_config_is_refused_at_start() {
     use std::os::unix::fs::PermissionsExt as _;
     let authority = CertificateAuthority::generate();
-    let (tls, users) = (tls_config(&authority), users_config(&[("bob", Role::Admin, false)]));
+    let (tls, users) = (
+        tls_config(&authority),
+        users_config(&[("bob", Role::Admin, false)]),
+    );
     let folder = tempfile::tempdir().unwrap();
     let hosts = "allowed_hosts = ['console.example']\n";
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
@@ -34,15 +41,36 @@ async fn insecure_config_is_refused_at_start() {
     let configurations: Vec<(String, &str)> = vec![
         (String::new(), ""),
         ("listen = '[::1]:9180'".into(), ""),
-        ("listen = '0.0.0.0:9180'\nauth.mode = 'none'".into(), "listen: "),
-        ("listen = '[::]:9180'\nauth.mode = 'none'".into(), "listen: "),
-        ("listen = '10.0.0.5:9180'\nauth.mode = 'none'".into(), "listen: "),
-        ("listen = '[::ffff:10.0.0.5]:9180'\nauth.mode = 'none'".into(), "listen: "),
-        (format!("listen = '0.0.0.0:9180'\nauth.mode = 'none'\n{tls}"), "auth.mode"),
+        (
+            "listen = '0.0.0.0:9180'\nauth.mode = 'none'".into(),
+            "listen: ",
+        ),
+        (
+            "listen = '[::]:9180'\nauth.mode = 'none'".into(),
+            "listen: ",
+        ),
+        (
+            "listen = '10.0.0.5:9180'\nauth.mode = 'none'".into(),
+            "listen: ",
+        ),
+        (
+            "listen = '[::ffff:10.0.0.5]:9180'\nauth.mode = 'none'".into(),
+            "listen: ",
+        ),
+        (
+            format!("listen = '0.0.0.0:9180'\nauth.mode = 'none'\n{tls}"),
+            "auth.mode",
+        ),
         (format!("listen = '0.0.0.0:9180'\n{users}"), "[tls]"),
-        (format!("listen = '0.0.0.0:9180'\n{users}{tls}"), "allowed_hosts"),
+        (
+            format!("listen = '0.0.0.0:9180'\n{users}{tls}"),
+            "allowed_hosts",
+        ),
         (format!("listen = '0.0.0.0:9180'\n{hosts}{users}{tls}"), ""),
-        (format!("listen = '0.0.0.0:9180'\n{hosts}{proxies}{users}"), ""),
+        (
+            format!("listen = '0.0.0.0:9180'\n{hosts}{proxies}{users}"),
+            "",
+        ),
         (proxies.to_owned(), "trusted_proxies: "),
         ("trusted_proxies = ['10.0.0.1']".into(), "mask"),
         ("trusted_proxies = ['2001:db8::1']".into(), "mask"),
@@ -56,16 +84,35 @@ async fn insecure_config_is_refused_at_start() {
         ("[auth]\nmode = 'proxy'".into(), "auth.proxy"),
         ("[auth]\nmode = 'oidc'".into(), "auth.oidc"),
         ("[auth]\nmode = 'everybody'".into(), "auth.mode"),
-        ("[tls]\ncertificate = '/nowhere/crt'\nkey = '/nowhere/key'".into(), "tls.certificate"),
-        (format!("{users}[[policy]]\npath = '/a'\nrequire = {{ approvals = 1 }}"), ""),
-        ("[[policy]]\npath = '/a'\nrequire = { approvals = 1 }".into(), "policy.require"),
-        ("[[policy]]\npath = '/a'\nrequire = { step_up = '5m' }".into(), "policy.require"),
+        (
+            "[tls]\ncertificate = '/nowhere/crt'\nkey = '/nowhere/key'".into(),
+            "tls.certificate",
+        ),
+        (
+            format!("{users}[[policy]]\npath = '/a'\nrequire = {{ approvals = 1 }}"),
+            "",
+        ),
+        (
+            "[[policy]]\npath = '/a'\nrequire = { approvals = 1 }".into(),
+            "policy.require",
+        ),
+        (
+            "[[policy]]\npath = '/a'\nrequire = { step_up = '5m' }".into(),
+            "policy.require",
+        ),
     ];
     for (toml, expected) in &configurations {
         let (code, output) = run_with_config("check-config", toml).await;
-        assert_eq!(code, Some(if expected.is_empty() { 0 } else { 2 }), "{toml}: {output}");
+        assert_eq!(
+            code,
+            Some(if expected.is_empty() { 0 } else { 2 }),
+            "{toml}: {output}"
+        );
         assert!(output.contains(expected), "{toml}: {output}");
-        assert!(!output.contains("$argon2id"), "no hash is printed: {output}");
+        assert!(
+            !output.contains("$argon2id"),
+            "no hash is printed: {output}"
+        );
         if !expected.is_empty() {
             assert_eq!(run_with_config("serve", toml).await.0, Some(2), "{toml}");
         }
@@ -80,27 +127,51 @@ async fn insecure_config_is_refused_at_start() {
 async fn console_with_certificate_speaks_only_tls() {
     let authority = CertificateAuthority::generate();
     let root = reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
-    let toml = format!("{}{}", users_config(&[("bob", Role::Admin, false)]), tls_config(&authority));
-    let client = harness::http_builder().tls_certs_only([root]).build().unwrap();
+    let toml = format!(
+        "{}{}",
+        users_config(&[("bob", Role::Admin, false)]),
+        tls_config(&authority)
+    );
+    let client = harness::http_builder()
+        .tls_certs_only([root])
+        .build()
+        .unwrap();
     let console =
-        Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client).await;
+        Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client)
+            .await;
     assert!(console.url("").starts_with("https://"));
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     let cookie = reply.headers["set-cookie"].to_str().unwrap();
     assert!(
-        cookie.starts_with("__Host-zooscope-") && cookie.contains("Secure") && cookie.contains("Path=/"),
+        cookie.starts_with("__Host-zooscope-")
+            && cookie.contains("Secure")
+            && cookie.contains("Path=/"),
         "{cookie}"
     );
     assert!(!cookie.contains("Domain"), "{cookie}");
     let session = bob.get("/session").await;
     assert_eq!(session.status, 200);
-    assert!(session.headers["strict-transport-security"].to_str().unwrap().starts_with("max-age="));
+    assert!(
+        session.headers["strict-transport-security"]
+            .to_str()
+            .unwrap()
+            .starts_with("max-age=")
+    );
     // An Origin without TLS is foreign.
     let plain = format!("http://{}", console.address());
-    let foreign =
-        bob.request("POST", "/logout").header("origin", &plain).header("x-zooscope", "1").json(&json!({}));
-    assert_eq!(console.send(foreign).await.problem().code, RefusalCode::ForeignRequest);
-    assert!(HTTP.get(&plain).send().await.is_err(), "HTTP without TLS fails");
+    let foreign = bob
+        .request("POST", "/logout")
+        .header("origin", &plain)
+        .header("x-zooscope", "1")
+        .json(&json!({}));
+    assert_eq!(
+        console.send(foreign).await.problem().code,
+        RefusalCode::ForeignRequest
+    );
+    assert!(
+        HTTP.get(&plain).send().await.is_err(),
+        "HTTP without TLS fails"
+    );
 }
 
 #[tokio::test]
@@ -111,7 +182,9 @@ async fn every_response_has_security_headers() {
     let client = reqwest::Client::new();
     let page = async |path: &str| console.send(client.get(console.url(path))).await;
     let long = "a".repeat(20_000);
-    let foreign_host = console.request("GET", "/clusters").header("host", "evil.example");
+    let foreign_host = console
+        .request("GET", "/clusters")
+        .header("host", "evil.example");
     let responses = [
         ("page", page("/").await, 200),
         ("screen", page("/c/test/locks").await, 200),
@@ -121,13 +194,44 @@ async fn every_response_has_security_headers() {
         ("success", bob.get("/clusters").await, 200),
         ("unknown URL", bob.get("/nowhere").await, 404),
         ("wrong method", bob.post("/clusters", &json!({})).await, 405),
-        ("bad request", bob.get("/clusters/test/locks?limit=-1").await, 400),
-        ("forbidden", vic.post("/freeze", &json!({"on": true, "reason": "no reason"})).await, 403),
-        ("wrong body", bob.post("/freeze", &json!({"on": "perhaps"})).await, 400),
-        ("too long", bob.post("/freeze", &json!({"on": true, "reason": "x".repeat(70_000)})).await, 413),
+        (
+            "bad request",
+            bob.get("/clusters/test/locks?limit=-1").await,
+            400,
+        ),
+        (
+            "forbidden",
+            vic.post("/freeze", &json!({"on": true, "reason": "no reason"}))
+                .await,
+            403,
+        ),
+        (
+            "wrong body",
+            bob.post("/freeze", &json!({"on": "perhaps"})).await,
+            400,
+        ),
+        (
+            "too long",
+            bob.post(
+                "/freeze",
+                &json!({"on": true, "reason": "x".repeat(70_000)}),
+            )
+            .await,
+            413,
+        ),
         ("foreign host", console.send(foreign_host).await, 421),
-        ("wrong login", console.try_sign_in("bob", "wrong").await.unwrap_err(), 401),
-        ("long login", console.post("/login", &json!({"user": "a", "password": long})).await, 413),
+        (
+            "wrong login",
+            console.try_sign_in("bob", "wrong").await.unwrap_err(),
+            401,
+        ),
+        (
+            "long login",
+            console
+                .post("/login", &json!({"user": "a", "password": long}))
+                .await,
+            413,
+        ),
     ];
     let common = [
         ("x-content-type-options", "nosniff"),
@@ -151,15 +255,27 @@ async fn every_response_has_security_headers() {
         ] {
             assert!(policy.contains(part), "{kind}: {policy}");
         }
-        assert!(!policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"), "{kind}: {policy}");
-        let foreign = reply.headers.keys().find(|name| name.as_str().starts_with("access-control-"));
+        assert!(
+            !policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"),
+            "{kind}: {policy}"
+        );
+        let foreign = reply
+            .headers
+            .keys()
+            .find(|name| name.as_str().starts_with("access-control-"));
         assert_eq!(foreign, None, "{kind}: no cross-origin access");
-        assert!(!reply.headers.contains_key("strict-transport-security"), "{kind}: only with TLS");
+        assert!(
+            !reply.headers.contains_key("strict-transport-security"),
+            "{kind}: only with TLS"
+        );
         if reply.media_type.contains("json") {
             assert_eq!(reply.headers["cache-control"], "no-store", "{kind}");
         }
         assert!(!reply.headers.contains_key("server"), "{kind}");
-        assert!(!reply.text.contains("evil.example"), "{kind}: the host is not repeated");
+        assert!(
+            !reply.text.contains("evil.example"),
+            "{kind}: the host is not repeated"
+        );
     }
 }
 
@@ -169,12 +285,18 @@ async fn slow_or_long_headers_do_not_block_others() {
     let mut slow = Vec::new();
     for _ in 0..200 {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
-        socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX-Slow: ").await.unwrap();
+        socket
+            .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX-Slow: ")
+            .await
+            .unwrap();
         slow.push(socket);
     }
     let start = Instant::now();
     assert_eq!(console.get("/clusters").await.status, 200);
-    assert!(start.elapsed() < Duration::from_secs(8), "other requests are not blocked");
+    assert!(
+        start.elapsed() < Duration::from_secs(8),
+        "other requests are not blocked"
+    );
     for socket in slow {
         read_until_closed(socket).await;
     }
@@ -182,10 +304,21 @@ async fn slow_or_long_headers_do_not_block_others() {
     let send = async |request: Vec<u8>| {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
         socket.write_all(&request).await.ok();
-        read_until_closed(socket).await.lines().next().unwrap_or_default().to_owned()
+        read_until_closed(socket)
+            .await
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned()
     };
-    let long = format!("GET / HTTP/1.1\r\nHost: localhost\r\nX-Long: {}\r\n\r\n", "a".repeat(40_000));
-    let many = format!("GET / HTTP/1.1\r\nHost: localhost\r\n{}\r\n", "X-Many: 1\r\n".repeat(150));
+    let long = format!(
+        "GET / HTTP/1.1\r\nHost: localhost\r\nX-Long: {}\r\n\r\n",
+        "a".repeat(40_000)
+    );
+    let many = format!(
+        "GET / HTTP/1.1\r\nHost: localhost\r\n{}\r\n",
+        "X-Many: 1\r\n".repeat(150)
+    );
     for (request, what) in [(long.into_bytes(), "long"), (many.into_bytes(), "many")] {
         let line = send(request).await;
         assert!(line.contains(" 431 ") || line.is_empty(), "{what}: {line}");
@@ -198,7 +331,11 @@ async fn slow_or_long_headers_do_not_block_others() {
         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
     ] {
         let line = send(request.to_vec()).await;
-        assert!(!line.contains(" 200 "), "{:?}: {line}", String::from_utf8_lossy(request));
+        assert!(
+            !line.contains(" 200 "),
+            "{:?}: {line}",
+            String::from_utf8_lossy(request)
+        );
     }
     assert_eq!(console.get("/clusters").await.status, 200);
 }
@@ -227,9 +364,20 @@ async fn sign_in_flood_uses_bounded_memory() {
         longest
     };
     let (statuses, longest) = tokio::join!(flood, served);
-    assert!(statuses.iter().all(|status| matches!(status, 401 | 429 | 503)), "{statuses:?}");
-    assert!(statuses.contains(&429) || statuses.contains(&503), "some attempts are refused");
-    assert!(longest < Duration::from_secs(10), "other users are served: {longest:?}");
+    assert!(
+        statuses
+            .iter()
+            .all(|status| matches!(status, 401 | 429 | 503)),
+        "{statuses:?}"
+    );
+    assert!(
+        statuses.contains(&429) || statuses.contains(&503),
+        "some attempts are refused"
+    );
+    assert!(
+        longest < Duration::from_secs(10),
+        "other users are served: {longest:?}"
+    );
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
         let max_kib = before + cores * 19_456 + 48 * 1024;
@@ -242,7 +390,11 @@ async fn oversized_frame_closes_stream() {
     let console = Console::start(NO_ZOOKEEPER).await;
     for codec in Codec::ALL {
         let mut stream = console.stream(codec).await;
-        stream.send_raw(Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1).into())).await;
+        stream
+            .send_raw(Message::Text(
+                " ".repeat(Codec::MAX_CLIENT_BYTES + 1).into(),
+            ))
+            .await;
         let (_, code) = stream.wait_until_closed(Duration::from_secs(5)).await;
         assert!(code.is_none_or(|code| code == 1009), "{code:?}");
     }
@@ -258,7 +410,10 @@ async fn oversized_frame_closes_stream() {
     let mut response = vec![0; 4_096];
     let read = socket.read(&mut response).await.unwrap();
     let response = String::from_utf8_lossy(&response[..read]).to_lowercase();
-    assert!(response.contains(" 101 ") && !response.contains("sec-websocket-extensions"), "{response}");
+    assert!(
+        response.contains(" 101 ") && !response.contains("sec-websocket-extensions"),
+        "{response}"
+    );
 }
 
 #[tokio::test]
@@ -270,7 +425,11 @@ async fn streams_per_user_are_limited() {
     for stream in [&mut first, &mut second] {
         stream.load(View::Overview).await;
     }
-    let (reason, _) = ann.stream(Codec::Json).await.wait_until_closed(Duration::from_secs(5)).await;
+    let (reason, _) = ann
+        .stream(Codec::Json)
+        .await
+        .wait_until_closed(Duration::from_secs(5))
+        .await;
     assert!(reason.unwrap().contains("too many"));
     first.load(View::Status).await;
     drop(first);
@@ -280,7 +439,8 @@ async fn streams_per_user_are_limited() {
     let mut reopened = eventually("a closed stream makes room", TIMEOUT, async || {
         let mut reopened = ann.stream(Codec::Json).await;
         // If the limit is still reached, the console closes the stream.
-        let closed = tokio::time::timeout(Duration::from_secs(2), reopened.wait_until_closed(TIMEOUT));
+        let closed =
+            tokio::time::timeout(Duration::from_secs(2), reopened.wait_until_closed(TIMEOUT));
         match closed.await {
             Err(_) => Ok(reopened),
             Ok(reported) => Err(reported),

@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use harness::history::{LOCK, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording};
+use harness::history::{
+    LOCK, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording,
+};
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
@@ -31,21 +33,34 @@ async fn hand_over(
 ) -> Moment {
     let (first, session) = clients.pop_front().unwrap();
     kazoo.release(first).await.unwrap();
-    kazoo.wait_for_state(clients[0].0, ObjectState::Holding).await;
+    kazoo
+        .wait_for_state(clients[0].0, ObjectState::Holding)
+        .await;
     kazoo.start_acquiring(first).await;
     clients.push_back((first, session));
     wait_for_children(observer, LOCK, clients.len()).await;
     let expected: Vec<String> = clients.iter().map(|(_, session)| session.clone()).collect();
     if let Some(console) = console {
-        console.wait_for_lock(LOCK, |lock| sessions(lock) == expected).await;
+        console
+            .wait_for_lock(LOCK, |lock| sessions(lock) == expected)
+            .await;
     }
     let pause = 300 + clock::now().0.unsigned_abs() % 500;
     tokio::time::sleep(Duration::from_millis(pause)).await;
     let at = clock::now();
     let report = kazoo.report().await;
-    assert_eq!(report.holders(LOCK), expected[..1].iter().cloned().collect());
-    assert_eq!(report.waiters(LOCK), expected[1..].iter().cloned().collect());
-    Moment { at, sessions: expected }
+    assert_eq!(
+        report.holders(LOCK),
+        expected[..1].iter().cloned().collect()
+    );
+    assert_eq!(
+        report.waiters(LOCK),
+        expected[1..].iter().cloned().collect()
+    );
+    Moment {
+        at,
+        sessions: expected,
+    }
 }
 
 #[tokio::test]
@@ -57,7 +72,10 @@ async fn past_matches_clients_even_after_crash() {
     let names = ["a", "b", "c", "d"];
     let mut clients = VecDeque::new();
     for name in names {
-        clients.push_back((name, kazoo.create_client(name, "Lock", LOCK, json!({})).await));
+        clients.push_back((
+            name,
+            kazoo.create_client(name, "Lock", LOCK, json!({})).await,
+        ));
     }
     kazoo.queue_up(&observer, LOCK, &names).await;
     eventually("the servers report the clients", TIMEOUT, async || {
@@ -71,16 +89,32 @@ async fn past_matches_clients_even_after_crash() {
         moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     }
     for Moment { at, sessions } in &moments {
-        assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}");
+        assert_eq!(
+            sessions_at(&fixture.console, *at).await,
+            *sessions,
+            "at {at}"
+        );
     }
-    assert!(lock_at(&fixture.console, moments[9].at).await.holders[0].client.is_some());
+    assert!(
+        lock_at(&fixture.console, moments[9].at).await.holders[0]
+            .client
+            .is_some()
+    );
 
-    let timeline: LockTimeline =
-        fixture.console.get_json(&format!("/clusters/test/history/lock?path={LOCK}")).await;
-    let mut holders: Vec<_> =
-        timeline.contenders.iter().filter(|contender| contender.acquired.is_some()).collect();
+    let timeline: LockTimeline = fixture
+        .console
+        .get_json(&format!("/clusters/test/history/lock?path={LOCK}"))
+        .await;
+    let mut holders: Vec<_> = timeline
+        .contenders
+        .iter()
+        .filter(|contender| contender.acquired.is_some())
+        .collect();
     holders.sort_by_key(|contender| contender.acquired);
-    let holders: Vec<String> = holders.iter().map(|holder| holder.session.unwrap().to_string()).collect();
+    let holders: Vec<String> = holders
+        .iter()
+        .map(|holder| holder.session.unwrap().to_string())
+        .collect();
     expected_holders.extend(moments.iter().map(|moment| moment.sessions[0].clone()));
     assert_eq!(holders, expected_holders);
     assert_eq!(timeline.durations.acquisitions, 11);
@@ -88,13 +122,19 @@ async fn past_matches_clients_even_after_crash() {
     assert!((300..10_000).contains(&held.p50_ms), "{held:?}");
 
     let mut stream = StreamClient::open(&fixture.console).await;
-    let view = View::Lock { path: ZnodePath::parse(LOCK).unwrap() };
+    let view = View::Lock {
+        path: ZnodePath::parse(LOCK).unwrap(),
+    };
     let id = stream.subscribe_at(view, Some(moments[3].at)).await;
     let shows_holder = |content: &Content| match content {
-        Content::Lock(detail) => detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0],
+        Content::Lock(detail) => {
+            detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0]
+        }
         _ => false,
     };
-    stream.wait_for(id, "the holder at that time", shows_holder).await;
+    stream
+        .wait_for(id, "the holder at that time", shows_holder)
+        .await;
     drop(stream);
 
     // Changes of the last second are lost.
@@ -107,10 +147,18 @@ async fn past_matches_clients_even_after_crash() {
     let covers = |gap: &RecordingGap| gap.since <= missed.at && gap.until > Some(missed.at);
     assert!(period.gaps.iter().any(covers), "{period:?}");
     let last_known = &moments[9].sessions;
-    assert_eq!(sessions_at(&fixture.console, missed.at).await, *last_known, "the last known state");
+    assert_eq!(
+        sessions_at(&fixture.console, missed.at).await,
+        *last_known,
+        "the last known state"
+    );
     moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     for Moment { at, sessions } in &moments {
-        assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}, after the crash");
+        assert_eq!(
+            sessions_at(&fixture.console, *at).await,
+            *sessions,
+            "at {at}, after the crash"
+        );
     }
 }
 
@@ -131,13 +179,34 @@ async fn hidden_lock_has_no_past() {
     let at = clock::now();
     let step = format!("/clusters/test/history/step?to=next&at={at}");
     kazoo.release("a").await.unwrap();
-    bob.wait_for_json(&step, |next: &HistoryStep| next.at.is_some()).await;
-    assert_eq!(vic.get_json::<HistoryStep>(&step).await.at, None, "nothing else has changed");
-    for view in ["locks", "queues", "sessions", "waits", "findings", "deadlocks"] {
+    bob.wait_for_json(&step, |next: &HistoryStep| next.at.is_some())
+        .await;
+    assert_eq!(
+        vic.get_json::<HistoryStep>(&step).await.at,
+        None,
+        "nothing else has changed"
+    );
+    for view in [
+        "locks",
+        "queues",
+        "sessions",
+        "waits",
+        "findings",
+        "deadlocks",
+    ] {
         let url = format!("/clusters/test/{view}?at={at}");
         let (restricted, all) = (vic.get(&url).await, bob.get(&url).await);
-        assert_eq!((restricted.status, all.status), (200, 200), "{view}: {}", restricted.text);
-        assert!(!restricted.text.contains("hidden"), "{view}: {}", restricted.text);
+        assert_eq!(
+            (restricted.status, all.status),
+            (200, 200),
+            "{view}: {}",
+            restricted.text
+        );
+        assert!(
+            !restricted.text.contains("hidden"),
+            "{view}: {}",
+            restricted.text
+        );
         assert_eq!(
             all.text.contains("hidden"),
             ["locks", "sessions"].contains(&view),
@@ -147,7 +216,11 @@ async fn hidden_lock_has_no_past() {
     }
     let lock = format!("/clusters/test/locks/at?path=/hidden/lock&at={at}");
     for url in [timeline, lock.as_str()] {
-        assert_eq!(vic.get(url).await.problem().code, RefusalCode::NoLock, "{url}");
+        assert_eq!(
+            vic.get(url).await.problem().code,
+            RefusalCode::NoLock,
+            "{url}"
+        );
     }
     assert_eq!(bob.get(&lock).await.status, 200);
 }
@@ -159,11 +232,22 @@ async fn oldest_file_is_deleted_when_recording_is_too_large() {
     // Everything in the directory of a lock is recorded, and copied to each new file.
     let prefix = format!("note-{}", "x".repeat(60));
     zookeeper::create_children(&client, "/large/lock", &prefix, 6_000, b"").await;
-    client.create(&format!("/large/lock/{}", kazoo_contender(0)), b"", &EPHEMERAL).await.unwrap();
+    client
+        .create(
+            &format!("/large/lock/{}", kazoo_contender(0)),
+            b"",
+            &EPHEMERAL,
+        )
+        .await
+        .unwrap();
     let config = "[history]\nmax_mib = 1\n";
     let mut console = Console::start_with_config(&zookeeper.connect(), config).await;
     let first = wait_for_recording(&console).await.since;
-    let file = |number: u32| console.data_dir().join(format!("history/test/{number:06}.db"));
+    let file = |number: u32| {
+        console
+            .data_dir()
+            .join(format!("history/test/{number:06}.db"))
+    };
     let files = [1, 2, 3].map(file);
     for started in &files[1..] {
         assert!(files[0].exists() && !started.exists());
@@ -184,13 +268,23 @@ async fn step_back_reaches_holder_from_before_the_recording() {
     let start = wait_for_recording(&console).await.since.unwrap();
     client.delete(&holder, None).await.unwrap();
     let step = async |to: &str, at: Timestamp| {
-        console.get_json::<HistoryStep>(&format!("/clusters/test/history/step?to={to}&at={at}")).await.at
+        console
+            .get_json::<HistoryStep>(&format!("/clusters/test/history/step?to={to}&at={at}"))
+            .await
+            .at
     };
-    let release =
-        eventually("the release is recorded", TIMEOUT, async || step("next", start).await.ok_or(()));
+    let release = eventually("the release is recorded", TIMEOUT, async || {
+        step("next", start).await.ok_or(())
+    });
     assert_eq!(step("previous", release.await).await, Some(start));
-    assert_eq!(sessions_at(&console, start).await, [zookeeper::session_id(&client)]);
-    let session = format!("/clusters/test/sessions/at?session={}&at={start}", zookeeper::session_id(&client));
+    assert_eq!(
+        sessions_at(&console, start).await,
+        [zookeeper::session_id(&client)]
+    );
+    let session = format!(
+        "/clusters/test/sessions/at?session={}&at={start}",
+        zookeeper::session_id(&client)
+    );
     assert!(console.get(&session).await.text.contains(&holder));
     assert_eq!(step("previous", start).await, None);
 }
@@ -207,7 +301,10 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     wait_for_gap(console, "could not be written").await;
     console.limit_file_size(None);
     wait_for_recording(console).await;
-    assert_eq!(sessions_at(console, clock::now()).await, [zookeeper::session_id(&client)]);
+    assert_eq!(
+        sessions_at(console, clock::now()).await,
+        [zookeeper::session_id(&client)]
+    );
 
     console.kill();
     let file = console.data_dir().join("history/test/000002.db");
@@ -217,5 +314,8 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     console.wait_for_holder(LOCK).await;
     wait_for_gap(console, "damaged").await;
     wait_for_recording(console).await;
-    assert_eq!(sessions_at(console, clock::now()).await, [zookeeper::session_id(&client)]);
+    assert_eq!(
+        sessions_at(console, clock::now()).await,
+        [zookeeper::session_id(&client)]
+    );
 }

@@ -11,18 +11,35 @@ use zooscope_protocol::{Plan, RefusalCode};
 
 use crate::kazoo_recipes::fixture;
 
-async fn plan_release(fixture: &LockFixture, path: &str, holder: &str) -> Result<Plan, RefusalCode> {
-    let member = eventually(&format!("{holder} is shown as the holder"), TIMEOUT, async || {
-        let lock = fixture.console().lock(path).await;
-        let first = lock.and_then(|lock| lock.lock.holders.into_iter().next());
-        first.filter(|member| member.identity.as_deref() == Some(holder)).ok_or("another holder, or none")
-    })
+async fn plan_release(
+    fixture: &LockFixture,
+    path: &str,
+    holder: &str,
+) -> Result<Plan, RefusalCode> {
+    let member = eventually(
+        &format!("{holder} is shown as the holder"),
+        TIMEOUT,
+        async || {
+            let lock = fixture.console().lock(path).await;
+            let first = lock.and_then(|lock| lock.lock.holders.into_iter().next());
+            first
+                .filter(|member| member.identity.as_deref() == Some(holder))
+                .ok_or("another holder, or none")
+        },
+    )
     .await;
-    fixture.console().plan(&release_action(&member)).await.map_err(|problem| problem.code)
+    fixture
+        .console()
+        .plan(&release_action(&member))
+        .await
+        .map_err(|problem| problem.code)
 }
 
 fn holder_warnings(plan: &Plan) -> Vec<&str> {
-    clause_codes(plan).into_iter().filter(|code| code.starts_with("holder_")).collect()
+    clause_codes(plan)
+        .into_iter()
+        .filter(|code| code.starts_with("holder_"))
+        .collect()
 }
 
 #[tokio::test]
@@ -30,20 +47,40 @@ async fn misread_lock_is_not_released() {
     let fixture = fixture().await;
     let other = fixture.base.kazoo().await;
     let path = "/misread/takeover";
-    for (peer, client) in [(&fixture.peer, "old"), (&fixture.peer, "newer"), (&other, "newest")] {
-        peer.create_client(client, "Takeover", path, json!({})).await;
+    for (peer, client) in [
+        (&fixture.peer, "old"),
+        (&fixture.peer, "newer"),
+        (&other, "newest"),
+    ] {
+        peer.create_client(client, "Takeover", path, json!({}))
+            .await;
         peer.hold(client).await;
     }
     for client in ["old", "newer"] {
-        fixture.peer.wait_for_state(client, ObjectState::Waiting).await;
+        fixture
+            .peer
+            .wait_for_state(client, ObjectState::Waiting)
+            .await;
     }
-    assert_eq!(plan_release(fixture, path, "old").await.unwrap_err(), RefusalCode::HolderWaits);
+    assert_eq!(
+        plan_release(fixture, path, "old").await.unwrap_err(),
+        RefusalCode::HolderWaits
+    );
     // The next client takes over.
     drop(other);
-    fixture.peer.wait_for_state("newer", ObjectState::Holding).await;
-    assert_eq!(plan_release(fixture, path, "old").await.unwrap_err(), RefusalCode::HolderWaits);
+    fixture
+        .peer
+        .wait_for_state("newer", ObjectState::Holding)
+        .await;
+    assert_eq!(
+        plan_release(fixture, path, "old").await.unwrap_err(),
+        RefusalCode::HolderWaits
+    );
     fixture.peer.release("newer").await.unwrap();
-    fixture.peer.wait_for_state("old", ObjectState::Holding).await;
+    fixture
+        .peer
+        .wait_for_state("old", ObjectState::Holding)
+        .await;
     let plan = eventually("the last candidate can be released", TIMEOUT, async || {
         plan_release(fixture, path, "old").await
     })
@@ -58,7 +95,12 @@ async fn true_holder_is_never_refused() {
     let other = fixture.base.kazoo().await;
     let (path, peer) = ("/true-holder/lock", &fixture.peer);
     let observer = fixture.base.client().await;
-    let contenders = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
+    let contenders = [
+        (peer, "first"),
+        (&other, "second"),
+        (peer, "third"),
+        (peer, "fourth"),
+    ];
     for (index, (peer, client)) in contenders.into_iter().enumerate() {
         peer.create_client(client, "Lock", path, json!({})).await;
         peer.start_acquiring(client).await;
@@ -66,7 +108,8 @@ async fn true_holder_is_never_refused() {
     }
     peer.wait_for_state("first", ObjectState::Holding).await;
     // kazoo leaves the watch of a thread that has given up.
-    peer.create("first", "impatient", "Lock", path, json!({"timeout": 0.3})).await;
+    peer.create("first", "impatient", "Lock", path, json!({"timeout": 0.3}))
+        .await;
     peer.start_acquiring("impatient").await;
     peer.wait_for_state("impatient", ObjectState::Idle).await;
     let (session, watches) = (fixture.session_of("first").await, fixture.watches().await);
@@ -74,14 +117,32 @@ async fn true_holder_is_never_refused() {
         watched.starts_with(path) && sessions.contains(&session)
     };
     assert!(watches.iter().any(is_leftover), "{watches:?}");
-    assert_eq!(plan_release(fixture, path, "first").await.as_ref().map(holder_warnings), Ok(vec![]));
+    assert_eq!(
+        plan_release(fixture, path, "first")
+            .await
+            .as_ref()
+            .map(holder_warnings),
+        Ok(vec![])
+    );
 
     peer.release("first").await.unwrap();
     other.wait_for_state("second", ObjectState::Holding).await;
-    assert_eq!(plan_release(fixture, path, "second").await.as_ref().map(holder_warnings), Ok(vec![]));
+    assert_eq!(
+        plan_release(fixture, path, "second")
+            .await
+            .as_ref()
+            .map(holder_warnings),
+        Ok(vec![])
+    );
     drop(other);
     peer.wait_for_state("third", ObjectState::Holding).await;
-    assert_eq!(plan_release(fixture, path, "third").await.as_ref().map(holder_warnings), Ok(vec![]));
+    assert_eq!(
+        plan_release(fixture, path, "third")
+            .await
+            .as_ref()
+            .map(holder_warnings),
+        Ok(vec![])
+    );
     for client in ["third", "fourth"] {
         peer.release(client).await.unwrap();
     }
@@ -92,8 +153,15 @@ async fn plan_warns_when_watches_are_unavailable() {
     let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
     let fixture = Fixture::start_with(Options { extra, ..options() }, "").await;
     let peer = fixture.kazoo().await;
-    let fixture = LockFixture { base: fixture, peer };
-    fixture.queue_contenders("/hidden-watches", &["Lock"; 2], json!({})).await;
-    let plan = plan_release(&fixture, "/hidden-watches", "/hidden-watches#0").await.unwrap();
+    let fixture = LockFixture {
+        base: fixture,
+        peer,
+    };
+    fixture
+        .queue_contenders("/hidden-watches", &["Lock"; 2], json!({}))
+        .await;
+    let plan = plan_release(&fixture, "/hidden-watches", "/hidden-watches#0")
+        .await
+        .unwrap();
     assert_eq!(holder_warnings(&plan), ["holder_unchecked"]);
 }

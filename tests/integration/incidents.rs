@@ -33,7 +33,11 @@ async fn block_lock(kazoo: &Peer, path: &str) -> String {
 
 #[tokio::test]
 async fn long_wait_is_alerted_once_and_resolved() {
-    let (port, folder, secret) = (unused_port(), tempfile::tempdir().unwrap(), "a shared secret");
+    let (port, folder, secret) = (
+        unused_port(),
+        tempfile::tempdir().unwrap(),
+        "a shared secret",
+    );
     let secret_file = write_private_file(folder.path(), "secret", secret);
     let alert = format!(
         "[[alert]]\nurl = 'http://127.0.0.1:{port}/hook'\nsecret_file = '{}'\n",
@@ -44,15 +48,31 @@ async fn long_wait_is_alerted_once_and_resolved() {
     let waiter = block_lock(&kazoo, "/locks/pay").await;
     let console = &fixture.console;
     let incident = eventually("an incident opens", INCIDENT_TIMEOUT, async || {
-        let page: IncidentPage = console.get_json("/clusters/test/incidents?open=true&path=/locks").await;
+        let page: IncidentPage = console
+            .get_json("/clusters/test/incidents?open=true&path=/locks")
+            .await;
         page.items.into_iter().next().ok_or(page.open)
     })
     .await;
-    assert_eq!((incident.code.as_str(), incident.severity), ("waiting_long", Severity::Warn));
-    assert!(incident.sessions.iter().any(|session| session.to_string() == waiter), "{incident:?}");
+    assert_eq!(
+        (incident.code.as_str(), incident.severity),
+        ("waiting_long", Severity::Warn)
+    );
+    assert!(
+        incident
+            .sessions
+            .iter()
+            .any(|session| session.to_string() == waiter),
+        "{incident:?}"
+    );
     eventually("the wait is in the contention map", TIMEOUT, async || {
-        let map: ContentionMap = console.get_json("/clusters/test/history/contention?by=session").await;
-        let has_wait = map.rows.iter().any(|row| row.name == waiter && row.blocked_ms >= 5_000);
+        let map: ContentionMap = console
+            .get_json("/clusters/test/history/contention?by=session")
+            .await;
+        let has_wait = map
+            .rows
+            .iter()
+            .any(|row| row.name == waiter && row.blocked_ms >= 5_000);
         if has_wait { Ok(()) } else { Err(map.rows) }
     })
     .await;
@@ -65,26 +85,54 @@ async fn long_wait_is_alerted_once_and_resolved() {
     let console = &fixture.console;
     let receiver = AlertReceiver::start(port).await;
     let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
-    assert_eq!((&opened["event"], &opened["about"]), (&json!("opened"), &json!({"lock": "/locks/pay"})));
+    assert_eq!(
+        (&opened["event"], &opened["about"]),
+        (&json!("opened"), &json!({"lock": "/locks/pay"}))
+    );
     let link = console.url("/c/test/lock?path=%2Flocks%2Fpay&at=");
-    assert!(opened["url"].as_str().unwrap().starts_with(&link), "{opened}");
+    assert!(
+        opened["url"].as_str().unwrap().starts_with(&link),
+        "{opened}"
+    );
     let (headers, body) = receiver.0.lock()[0].clone();
-    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), body.as_bytes());
-    assert_eq!(headers["x-zooscope-signature"], format!("sha256={}", hex::encode(tag)).as_str());
+    let tag = hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()),
+        body.as_bytes(),
+    );
+    assert_eq!(
+        headers["x-zooscope-signature"],
+        format!("sha256={}", hex::encode(tag)).as_str()
+    );
 
     console.wait_until_live(TIMEOUT).await;
     let holder = console.wait_for_holder("/locks/pay").await;
     console.execute_action(&release_action(&holder)).await;
     let resolved = receiver.wait_for_messages(2, INCIDENT_TIMEOUT).await;
-    assert_eq!(resolved.len(), 2, "the restart causes no alert: {resolved:?}");
-    assert_eq!((&resolved[1]["event"], &resolved[1]["incident"]), (&json!("resolved"), &opened["incident"]));
+    assert_eq!(
+        resolved.len(),
+        2,
+        "the restart causes no alert: {resolved:?}"
+    );
+    assert_eq!(
+        (&resolved[1]["event"], &resolved[1]["incident"]),
+        (&json!("resolved"), &opened["incident"])
+    );
 
     let url = format!("/clusters/test/incidents/{}", incident.id);
     let ended: Incident = console.get_json(&url).await;
-    assert!(ended.until > Some(ended.since) && ended.since == incident.since, "{ended:?}");
-    let notes: Vec<&str> = ended.actions.iter().filter_map(|action| action.note.as_deref()).collect();
+    assert!(
+        ended.until > Some(ended.since) && ended.since == incident.since,
+        "{ended:?}"
+    );
+    let notes: Vec<&str> = ended
+        .actions
+        .iter()
+        .filter_map(|action| action.note.as_deref())
+        .collect();
     assert_eq!(notes, ["release by loopback: done; requested by a test"]);
-    let report = console.send(console.request("GET", &url).header(ACCEPT, "text/markdown")).await;
+    let report = console
+        .send(console.request("GET", &url).header(ACCEPT, "text/markdown"))
+        .await;
     assert_eq!(report.media_type, "text/markdown");
     assert!(
         report.text.contains("waiting long, /locks/pay") && report.text.contains(notes[0]),
@@ -108,28 +156,60 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         block_lock(&kazoo, lock).await;
     }
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
-    let incidents = async |user: &ApiClient| user.get_json::<IncidentPage>("/clusters/test/incidents").await;
+    let incidents = async |user: &ApiClient| {
+        user.get_json::<IncidentPage>("/clusters/test/incidents")
+            .await
+    };
     let all = eventually("both incidents open", INCIDENT_TIMEOUT, async || {
         let page = incidents(&bob).await;
-        if page.open == 2 { Ok(page.items) } else { Err(page) }
+        if page.open == 2 {
+            Ok(page.items)
+        } else {
+            Err(page)
+        }
     })
     .await;
     let visible = incidents(&vic).await;
     assert_eq!((visible.open, visible.items.len()), (1, 1));
     assert_eq!(visible.items[0].about.to_string(), "/open/lock");
-    let hidden = all.iter().find(|incident| incident.id != visible.items[0].id).unwrap();
-    assert_eq!(vic.get(&format!("/clusters/test/incidents/{}", hidden.id)).await.status, 404);
+    let hidden = all
+        .iter()
+        .find(|incident| incident.id != visible.items[0].id)
+        .unwrap();
+    assert_eq!(
+        vic.get(&format!("/clusters/test/incidents/{}", hidden.id))
+            .await
+            .status,
+        404
+    );
 
-    let contention =
-        async |user: &ApiClient| user.get_json::<ContentionMap>("/clusters/test/history/contention").await;
-    eventually("both waits are in the contention map", TIMEOUT, async || {
-        let map = contention(&bob).await;
-        if map.rows.len() == 2 { Ok(()) } else { Err(map.rows) }
-    })
+    let contention = async |user: &ApiClient| {
+        user.get_json::<ContentionMap>("/clusters/test/history/contention")
+            .await
+    };
+    eventually(
+        "both waits are in the contention map",
+        TIMEOUT,
+        async || {
+            let map = contention(&bob).await;
+            if map.rows.len() == 2 {
+                Ok(())
+            } else {
+                Err(map.rows)
+            }
+        },
+    )
     .await;
     let map = contention(&vic).await;
-    assert_eq!((map.rows.len(), map.rows[0].name.as_str()), (1, "/open/lock"));
-    assert_eq!(map.total.iter().sum::<u64>(), map.rows[0].blocked_ms, "hidden locks are not in the total");
+    assert_eq!(
+        (map.rows.len(), map.rows[0].name.as_str()),
+        (1, "/open/lock")
+    );
+    assert_eq!(
+        map.total.iter().sum::<u64>(),
+        map.rows[0].blocked_ms,
+        "hidden locks are not in the total"
+    );
     for (user, expected) in [(&vic, false), (&bob, true)] {
         let metrics = user.metrics().await;
         assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
@@ -138,11 +218,25 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
 
     receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
     let url = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
-    assert_eq!(vic.post(&url, &json!({"minutes": 5})).await.problem().code, RefusalCode::Forbidden);
-    assert_eq!(ann.post(&url, &json!({"minutes": 10_081})).await.problem().code, RefusalCode::BadRequest);
+    assert_eq!(
+        vic.post(&url, &json!({"minutes": 5})).await.problem().code,
+        RefusalCode::Forbidden
+    );
+    assert_eq!(
+        ann.post(&url, &json!({"minutes": 10_081}))
+            .await
+            .problem()
+            .code,
+        RefusalCode::BadRequest
+    );
     let muted: Incident = ann.post(&url, &json!({"minutes": 5})).await.json();
-    assert!(muted.muted_until.is_some() && muted.actions.len() == 1, "{muted:?}");
-    let audit: Value = bob.get_json("/audit?kind=mute&path=/open/lock&outcome=done").await;
+    assert!(
+        muted.muted_until.is_some() && muted.actions.len() == 1,
+        "{muted:?}"
+    );
+    let audit: Value = bob
+        .get_json("/audit?kind=mute&path=/open/lock&outcome=done")
+        .await;
     assert_eq!(audit["items"][0]["who"], "ann", "{audit}");
     for lock in locks {
         kazoo.release(&format!("{lock}#holder")).await.unwrap();
@@ -154,7 +248,10 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     .await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let messages = receiver.messages();
-    let subjects: Vec<&Value> = messages.iter().map(|message| &message["about"]["lock"]).collect();
+    let subjects: Vec<&Value> = messages
+        .iter()
+        .map(|message| &message["about"]["lock"])
+        .collect();
     assert_eq!(subjects, [&json!("/open/lock")]);
 }
 
@@ -163,10 +260,22 @@ async fn test_alert_reports_whether_it_arrives() {
     let port = unused_port();
     let config = format!("[[alert]]\nurl = 'http://127.0.0.1:{port}/canary'\nformat = 'slack'\n");
     let (code, output) = run_with_config("test-alert", &config).await;
-    assert!(code == Some(1) && output.contains("127.0.0.1") && !output.contains("canary"), "{output}");
+    assert!(
+        code == Some(1) && output.contains("127.0.0.1") && !output.contains("canary"),
+        "{output}"
+    );
     let receiver = AlertReceiver::start(port).await;
     let (code, output) = run_with_config("test-alert", &config).await;
     assert_eq!(code, Some(0), "{output}");
-    assert!(receiver.messages()[0]["text"].as_str().unwrap().contains("This is a test"));
-    assert_eq!(run_with_config("test-alert", "read_only = true").await.0, Some(2), "there is no receiver");
+    assert!(
+        receiver.messages()[0]["text"]
+            .as_str()
+            .unwrap()
+            .contains("This is a test")
+    );
+    assert_eq!(
+        run_with_config("test-alert", "read_only = true").await.0,
+        Some(2),
+        "there is no receiver"
+    );
 }

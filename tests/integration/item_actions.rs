@@ -22,10 +22,16 @@ async fn item_moved_to_head_is_taken_next() {
         let items = console.wait_for_items(&path, 4).await;
         // 0 is the lowest sequence number, so the first move needs a lower priority.
         let head = |index: usize| {
-            Action::Requeue(Requeue { to: QueueEnd::Head, ..Target::from(&items[index]).into() })
+            Action::Requeue(Requeue {
+                to: QueueEnd::Head,
+                ..Target::from(&items[index]).into()
+            })
         };
         let (_, executed) = console.execute_action(&head(3)).await;
-        assert!(executed.created.unwrap().name().starts_with("entry-099-"), "{path}");
+        assert!(
+            executed.created.unwrap().name().starts_with("entry-099-"),
+            "{path}"
+        );
         // Wait, because the next plan depends on the position.
         let wait_until_first = async |data: &[u8]| {
             eventually("the mirror shows it first", TIMEOUT, async || {
@@ -52,13 +58,19 @@ async fn taken_item_is_returned_by_force() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["old", "new"] {
-        kazoo.create_client(name, "LockingQueue", "/back/queue", json!({})).await;
+        kazoo
+            .create_client(name, "LockingQueue", "/back/queue", json!({}))
+            .await;
     }
     kazoo.put("old", "first").await;
     kazoo.put("old", "second").await;
     let free = console.wait_for_items("/back/queue", 2).await;
     let give_back = |item: &zooscope_protocol::Item, to, force| {
-        Action::GiveBack(GiveBack { target: Target::from(item), to, force })
+        Action::GiveBack(GiveBack {
+            target: Target::from(item),
+            to,
+            force,
+        })
     };
     assert_eq!(
         refusal_code(console, &give_back(&free[0], ReturnPosition::Same, true)).await,
@@ -67,30 +79,64 @@ async fn taken_item_is_returned_by_force() {
     assert_eq!(kazoo.take("old").await, "first");
     let taken = eventually("the item is shown as taken", TIMEOUT, async || {
         let item = console.items("/back/queue").await.remove(0);
-        if item.taken_by.is_some() { Ok(item) } else { Err(item) }
+        if item.taken_by.is_some() {
+            Ok(item)
+        } else {
+            Err(item)
+        }
     })
     .await;
     assert_eq!(
         refusal_code(console, &give_back(&taken, ReturnPosition::Same, false)).await,
         RefusalCode::OwnerAlive
     );
-    let (plan, executed) = console.execute_action(&give_back(&taken, ReturnPosition::Same, true)).await;
+    let (plan, executed) = console
+        .execute_action(&give_back(&taken, ReturnPosition::Same, true))
+        .await;
     assert_eq!(executed.created, None);
-    assert!(plan.warnings.iter().any(|clause| clause.code == "worked_on_twice"));
-    assert_eq!(kazoo.take("new").await, "first", "another consumer takes the same znode");
+    assert!(
+        plan.warnings
+            .iter()
+            .any(|clause| clause.code == "worked_on_twice")
+    );
+    assert_eq!(
+        kazoo.take("new").await,
+        "first",
+        "another consumer takes the same znode"
+    );
     // The old consumer cannot finish it any more.
     assert!(!kazoo.finish("old").await);
 
-    let taken = eventually("the item is shown as taken by the other consumer", TIMEOUT, async || {
-        let item = console.items("/back/queue").await.remove(0);
-        if item.taken_by.is_some() && item.taken_by != taken.taken_by { Ok(item) } else { Err(item) }
-    })
+    let taken = eventually(
+        "the item is shown as taken by the other consumer",
+        TIMEOUT,
+        async || {
+            let item = console.items("/back/queue").await.remove(0);
+            if item.taken_by.is_some() && item.taken_by != taken.taken_by {
+                Ok(item)
+            } else {
+                Err(item)
+            }
+        },
+    )
     .await;
-    let (_, executed) = console.execute_action(&give_back(&taken, ReturnPosition::Tail, true)).await;
+    let (_, executed) = console
+        .execute_action(&give_back(&taken, ReturnPosition::Tail, true))
+        .await;
     let items = console.wait_for_items("/back/queue", 2).await;
-    assert_eq!(executed.created.as_ref(), Some(&items[1].path), "it is the last item");
-    let error = kazoo.try_command(json!({"do": "finish", "object": "new"})).await.unwrap_err();
-    assert!(error.contains("NoNode"), "kazoo reports a missing znode: {error}");
+    assert_eq!(
+        executed.created.as_ref(),
+        Some(&items[1].path),
+        "it is the last item"
+    );
+    let error = kazoo
+        .try_command(json!({"do": "finish", "object": "new"}))
+        .await
+        .unwrap_err();
+    assert!(
+        error.contains("NoNode"),
+        "kazoo reports a missing znode: {error}"
+    );
 }
 
 #[tokio::test]
@@ -98,17 +144,29 @@ async fn dead_letter_keeps_item_and_is_replayed() {
     let mut fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
-    kazoo.create_client("lq", "LockingQueue", "/app/queue", json!({})).await;
+    kazoo
+        .create_client("lq", "LockingQueue", "/app/queue", json!({}))
+        .await;
     kazoo.put("lq", "poison").await;
     kazoo.put("lq", "good").await;
-    let item = fixture.console.wait_for_items("/app/queue", 2).await.remove(0);
+    let item = fixture
+        .console
+        .wait_for_items("/app/queue", 2)
+        .await
+        .remove(0);
     // The item keeps its ACL when it is moved.
     let acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
     ];
-    client.set_acl(item.path.as_str(), &acl, None).await.unwrap();
-    let (_, executed) = fixture.console.execute_action(&dead_letter_action(&item)).await;
+    client
+        .set_acl(item.path.as_str(), &acl, None)
+        .await
+        .unwrap();
+    let (_, executed) = fixture
+        .console
+        .execute_action(&dead_letter_action(&item))
+        .await;
     let letter = executed.created.unwrap();
     assert_eq!(letter.parent().unwrap().as_str(), "/app/queue-dead-letter");
     assert_eq!(client.get_data(letter.as_str()).await.unwrap().0, b"poison");
@@ -117,18 +175,39 @@ async fn dead_letter_keeps_item_and_is_replayed() {
     fixture.console.wait_until_live(TIMEOUT).await;
     let console = &fixture.console;
     let queue = console.queue("/app/queue-dead-letter").await.unwrap().queue;
-    assert_eq!((queue.kind, &*queue.recipe.to_string()), (QueueKind::DeadLetter, "zooscope.DeadLetters"));
-    let letter = console.wait_for_items("/app/queue-dead-letter", 1).await.remove(0);
+    assert_eq!(
+        (queue.kind, &*queue.recipe.to_string()),
+        (QueueKind::DeadLetter, "zooscope.DeadLetters")
+    );
+    let letter = console
+        .wait_for_items("/app/queue-dead-letter", 1)
+        .await
+        .remove(0);
     let origin = letter.dead_letter_origin.clone().unwrap();
-    assert_eq!((origin.origin, origin.reason.as_str()), (item.path.clone(), "requested by a test"));
+    assert_eq!(
+        (origin.origin, origin.reason.as_str()),
+        (item.path.clone(), "requested by a test")
+    );
     assert_eq!(origin.audit_id, executed.audit_id);
-    assert_eq!(kazoo.take("lq").await, "good", "the consumer gets the next item");
+    assert_eq!(
+        kazoo.take("lq").await,
+        "good",
+        "the consumer gets the next item"
+    );
     kazoo.finish("lq").await;
 
-    let (_, executed) = console.execute_action(&Action::Replay(Target::from(&letter))).await;
+    let (_, executed) = console
+        .execute_action(&Action::Replay(Target::from(&letter)))
+        .await;
     let replayed = executed.created.unwrap();
     assert_eq!(client.get_acl(replayed.as_str()).await.unwrap().0, acl);
-    assert_eq!(client.list_children("/app/queue-dead-letter").await.unwrap(), Vec::<String>::new());
+    assert_eq!(
+        client
+            .list_children("/app/queue-dead-letter")
+            .await
+            .unwrap(),
+        Vec::<String>::new()
+    );
     assert_eq!(kazoo.take("lq").await, "poison");
     assert!(kazoo.finish("lq").await);
 }
@@ -139,24 +218,54 @@ async fn deleted_item_is_restored_once() {
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let console = &fixture.console;
-    kazoo.create_client("q", "Queue", "/undo/queue", json!({})).await;
+    kazoo
+        .create_client("q", "Queue", "/undo/queue", json!({}))
+        .await;
     kazoo.put("q", "one").await;
     kazoo.put("q", "two").await;
     let item = console.wait_for_items("/undo/queue", 2).await.remove(0);
-    let (plan, executed) = console.execute_action(&Action::Delete(Target::from(&item))).await;
-    assert!(plan.effects.iter().any(|clause| clause.code == "can_be_restored"));
-    let restore = Action::Restore(Restore { audit_id: executed.audit_id.clone() });
-    assert!(client.check_stat(item.path.as_str()).await.unwrap().is_none());
+    let (plan, executed) = console
+        .execute_action(&Action::Delete(Target::from(&item)))
+        .await;
+    assert!(
+        plan.effects
+            .iter()
+            .any(|clause| clause.code == "can_be_restored")
+    );
+    let restore = Action::Restore(Restore {
+        audit_id: executed.audit_id.clone(),
+    });
+    assert!(
+        client
+            .check_stat(item.path.as_str())
+            .await
+            .unwrap()
+            .is_none()
+    );
     let (_, restored) = console.execute_action(&restore).await;
     assert_eq!(restored.created.as_ref(), Some(&item.path));
     assert_eq!(client.get_data(item.path.as_str()).await.unwrap().0, b"one");
-    assert_eq!(refusal_code(console, &restore).await, RefusalCode::NothingKept, "restored already");
+    assert_eq!(
+        refusal_code(console, &restore).await,
+        RefusalCode::NothingKept,
+        "restored already"
+    );
     for expected in ["one", "two"] {
         assert_eq!(kazoo.take("q").await, expected);
     }
-    assert_eq!(refusal_code(console, &restore).await, RefusalCode::NothingKept, "even after it was taken");
-    let nothing = Action::Restore(Restore { audit_id: restored.audit_id });
-    assert_eq!(refusal_code(console, &nothing).await, RefusalCode::NothingKept, "a restore deletes nothing");
+    assert_eq!(
+        refusal_code(console, &restore).await,
+        RefusalCode::NothingKept,
+        "even after it was taken"
+    );
+    let nothing = Action::Restore(Restore {
+        audit_id: restored.audit_id,
+    });
+    assert_eq!(
+        refusal_code(console, &nothing).await,
+        RefusalCode::NothingKept,
+        "a restore deletes nothing"
+    );
 }
 
 #[tokio::test]
@@ -164,19 +273,30 @@ async fn item_with_partly_visible_acl_is_not_moved() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let (client, console) = (fixture.client().await, &fixture.console);
-    kazoo.create_client("q", "Queue", "/owned/queue", json!({})).await;
+    kazoo
+        .create_client("q", "Queue", "/owned/queue", json!({}))
+        .await;
     kazoo.put("q", "one").await;
     kazoo.put("q", "two").await;
     let item = console.wait_for_items("/owned/queue", 2).await.remove(0);
     // ZooKeeper shows the id of `app` as `digest:app:x`, because the console may not administer the znode.
     let acl = [
-        Acl::new(Permission::ALL, AuthId::new("digest", "app:V3r0zKpvP8vT1IYb7xJQf7zFtJE=")),
+        Acl::new(
+            Permission::ALL,
+            AuthId::new("digest", "app:V3r0zKpvP8vT1IYb7xJQf7zFtJE="),
+        ),
         Acl::new(Permission::READ, AuthId::anyone()),
     ];
-    client.set_acl(item.path.as_str(), &acl, None).await.unwrap();
+    client
+        .set_acl(item.path.as_str(), &acl, None)
+        .await
+        .unwrap();
     let plan = console.plan(&requeue_action(&item)).await.unwrap();
     let executed = console.execute_plan(&plan, "owned").await.unwrap();
-    assert_eq!(executed.refusal.map(|refusal| refusal.code), Some(RefusalCode::NoAuth));
+    assert_eq!(
+        executed.refusal.map(|refusal| refusal.code),
+        Some(RefusalCode::NoAuth)
+    );
     let names = zookeeper::wait_for_children(&client, "/owned/queue", 2).await;
     assert!(names.contains(&item.name), "{names:?}");
 }

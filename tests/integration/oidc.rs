@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use harness::console::NO_ZOOKEEPER;
-use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, IdentityProvider, TokenSignature};
+use harness::idp::{
+    AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, IdentityProvider, TokenSignature,
+};
 use harness::{Console, Reply};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LoginMethod, UserBody};
@@ -29,30 +31,59 @@ impl OidcFixture {
     async fn start() -> Self {
         let idp = IdentityProvider::start().await;
         let folder = tempfile::tempdir().unwrap();
-        let roles = "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
+        let roles =
+            "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
         let toml = idp.console_config(folder.path()) + roles;
         let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
-        Self { idp, console, _folder: folder }
+        Self {
+            idp,
+            console,
+            _folder: folder,
+        }
     }
 
     async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Reply {
-        self.console.send(self.console.with_headers(headers).root_request("GET", path)).await
+        self.console
+            .send(self.console.with_headers(headers).root_request("GET", path))
+            .await
     }
 
     /// Returns the request to the provider, and the cookie.
-    async fn start_sign_in(&self, query: &str, headers: &[(&str, &str)]) -> (AuthorizationRequest, String) {
+    async fn start_sign_in(
+        &self,
+        query: &str,
+        headers: &[(&str, &str)],
+    ) -> (AuthorizationRequest, String) {
         let reply = self.get(&format!("/oidc/start{query}"), headers).await;
         assert_eq!(reply.status, 303, "{}", reply.text);
         let cookie = reply.headers["set-cookie"].to_str().unwrap();
-        assert!(cookie.contains("SameSite=Lax") && cookie.contains("HttpOnly"), "{cookie}");
+        assert!(
+            cookie.contains("SameSite=Lax") && cookie.contains("HttpOnly"),
+            "{cookie}"
+        );
         let location = reply.headers["location"].to_str().unwrap();
-        assert!(location.starts_with(&format!("{}/authorize?", self.idp.issuer)), "{location}");
-        (AuthorizationRequest::parse(location), cookie.split(';').next().unwrap().to_owned())
+        assert!(
+            location.starts_with(&format!("{}/authorize?", self.idp.issuer)),
+            "{location}"
+        );
+        (
+            AuthorizationRequest::parse(location),
+            cookie.split(';').next().unwrap().to_owned(),
+        )
     }
 
-    async fn finish_sign_in(&self, request: &AuthorizationRequest, state_cookie: &str, code: &str) -> Reply {
+    async fn finish_sign_in(
+        &self,
+        request: &AuthorizationRequest,
+        state_cookie: &str,
+        code: &str,
+    ) -> Reply {
         let state = request.get("state");
-        self.get(&format!("/oidc/callback?code={code}&state={state}"), &[("cookie", state_cookie)]).await
+        self.get(
+            &format!("/oidc/callback?code={code}&state={state}"),
+            &[("cookie", state_cookie)],
+        )
+        .await
     }
 
     async fn sign_in(&self, signature: TokenSignature, change: impl Fn(&mut Value)) -> Reply {
@@ -74,8 +105,16 @@ fn set_claim(claims: &mut Value, name: &str, value: &Value) {
 }
 
 fn session_cookie(reply: &Reply) -> Option<String> {
-    let mut cookies = reply.headers.get_all("set-cookie").iter().filter_map(|cookie| cookie.to_str().ok());
-    cookies.find(|cookie| !cookie.contains("-oidc="))?.split(';').next().map(str::to_owned)
+    let mut cookies = reply
+        .headers
+        .get_all("set-cookie")
+        .iter()
+        .filter_map(|cookie| cookie.to_str().ok());
+    cookies
+        .find(|cookie| !cookie.contains("-oidc="))?
+        .split(';')
+        .next()
+        .map(str::to_owned)
 }
 
 /// The user is redirected to the sign-in page with a reason.
@@ -95,14 +134,22 @@ fn sign_in_error(reply: &Reply) -> Option<SignInError> {
 async fn provider_signs_in_its_users() {
     let fixture = OidcFixture::start().await;
     let method: LoginMethod = fixture.console.get_json("/login").await;
-    assert_eq!((method.mode, method.start.as_deref()), (AuthMode::Oidc, Some("/oidc/start")));
+    assert_eq!(
+        (method.mode, method.start.as_deref()),
+        (AuthMode::Oidc, Some("/oidc/start"))
+    );
     let (request, _) = fixture.start_sign_in("", &[]).await;
-    for (name, value) in
-        [("response_type", "code"), ("client_id", CLIENT_ID), ("code_challenge_method", "S256")]
-    {
+    for (name, value) in [
+        ("response_type", "code"),
+        ("client_id", CLIENT_ID),
+        ("code_challenge_method", "S256"),
+    ] {
         assert_eq!(request.get(name), value);
     }
-    assert_eq!(request.get("redirect_uri"), "http://127.0.0.1:9180/oidc/callback");
+    assert_eq!(
+        request.get("redirect_uri"),
+        "http://127.0.0.1:9180/oidc/callback"
+    );
     assert!(
         request.get("scope").contains("openid")
             && request.get("state").len() >= 43
@@ -123,13 +170,25 @@ async fn provider_signs_in_its_users() {
         let cookie = session_cookie(&reply).unwrap();
         let user = fixture.console.with_cookie(&cookie);
         let session: UserBody = user.get_json("/session").await;
-        assert_eq!(session.subject, format!("oidc:{}#sub-1", fixture.idp.issuer));
-        assert_eq!((session.role, session.mode, session.approver), (Role::Admin, AuthMode::Oidc, true));
+        assert_eq!(
+            session.subject,
+            format!("oidc:{}#sub-1", fixture.idp.issuer)
+        );
+        assert_eq!(
+            (session.role, session.mode, session.approver),
+            (Role::Admin, AuthMode::Oidc, true)
+        );
     }
     // Users are identified by issuer and subject, not by name.
-    let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-7")).await;
+    let other = fixture
+        .sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-7"))
+        .await;
     let cookie = session_cookie(&other).unwrap();
-    let session: UserBody = fixture.console.with_cookie(&cookie).get_json("/session").await;
+    let session: UserBody = fixture
+        .console
+        .with_cookie(&cookie)
+        .get_json("/session")
+        .await;
     assert!(session.subject.ends_with("#sub-7"));
 }
 
@@ -138,10 +197,16 @@ async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
     let now = zooscope::clock::now().0 / 1_000;
     for signature in INVALID_SIGNATURES {
-        assert_refused(&fixture.sign_in(signature, |_| {}).await, &format!("{signature:?}"));
+        assert_refused(
+            &fixture.sign_in(signature, |_| {}).await,
+            &format!("{signature:?}"),
+        );
     }
-    let tampered =
-        fixture.sign_in(TokenSignature::Tampered, |claims| claims["groups"] = json!(["staff"])).await;
+    let tampered = fixture
+        .sign_in(TokenSignature::Tampered, |claims| {
+            claims["groups"] = json!(["staff"])
+        })
+        .await;
     assert_refused(&tampered, "tampered");
     let invalid: [(&str, Value); 20] = [
         ("iss", json!("https://evil.example")),
@@ -166,15 +231,32 @@ async fn invalid_tokens_are_refused() {
         ("groups", Value::Null),
     ];
     for (claim, value) in invalid {
-        let reply = fixture.sign_in(TokenSignature::Rsa, |claims| set_claim(claims, claim, &value)).await;
+        let reply = fixture
+            .sign_in(TokenSignature::Rsa, |claims| {
+                set_claim(claims, claim, &value)
+            })
+            .await;
         let error = assert_refused(&reply, &format!("{claim} = {value}"));
-        assert_eq!(error == SignInError::NoRole, claim == "groups", "{claim} = {value}: {error:?}");
+        assert_eq!(
+            error == SignInError::NoRole,
+            claim == "groups",
+            "{claim} = {value}: {error:?}"
+        );
     }
     let (request, state_cookie) = fixture.start_sign_in("", &[]).await;
     let none = fixture.idp.issue_code(&request, None, TokenSignature::Rsa);
-    assert_refused(&fixture.finish_sign_in(&request, &state_cookie, &none).await, "no token");
-    assert!(fixture.idp.key_request_count() <= 3, "unknown keys don't cause many requests to the provider");
-    assert!(!fixture.console.log().contains(CLIENT_SECRET), "nothing secret is logged");
+    assert_refused(
+        &fixture.finish_sign_in(&request, &state_cookie, &none).await,
+        "no token",
+    );
+    assert!(
+        fixture.idp.key_request_count() <= 3,
+        "unknown keys don't cause many requests to the provider"
+    );
+    assert!(
+        !fixture.console.log().contains(CLIENT_SECRET),
+        "nothing secret is logged"
+    );
 }
 
 #[tokio::test]
@@ -183,13 +265,18 @@ async fn code_is_single_use_and_bound_to_browser() {
     let authorize = async || {
         let (request, state_cookie) = fixture.start_sign_in("", &[]).await;
         let claims = fixture.idp.claims(&request, "sub-1", &["zk"]);
-        let code = fixture.idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
+        let code = fixture
+            .idp
+            .issue_code(&request, Some(&claims), TokenSignature::Rsa);
         (request, state_cookie, code)
     };
     let (request, state_cookie, code) = authorize().await;
     let state = request.get("state").to_owned();
     let other = fixture.start_sign_in("", &[]).await.1;
-    let error = assert_refused(&fixture.finish_sign_in(&request, &other, &code).await, "another browser");
+    let error = assert_refused(
+        &fixture.finish_sign_in(&request, &other, &code).await,
+        "another browser",
+    );
     assert_eq!(error, SignInError::UnknownAttempt);
     assert_refused(
         &fixture.finish_sign_in(&request, &state_cookie, &code).await,
@@ -197,28 +284,57 @@ async fn code_is_single_use_and_bound_to_browser() {
     );
 
     let (request, state_cookie, code) = authorize().await;
-    assert_eq!(fixture.finish_sign_in(&request, &state_cookie, &code).await.status, 303);
-    assert_refused(&fixture.finish_sign_in(&request, &state_cookie, &code).await, "a replay");
+    assert_eq!(
+        fixture
+            .finish_sign_in(&request, &state_cookie, &code)
+            .await
+            .status,
+        303
+    );
+    assert_refused(
+        &fixture.finish_sign_in(&request, &state_cookie, &code).await,
+        "a replay",
+    );
     let (later, state_cookie, _) = authorize().await;
-    assert_refused(&fixture.finish_sign_in(&later, &state_cookie, &code).await, "a used code");
+    assert_refused(
+        &fixture.finish_sign_in(&later, &state_cookie, &code).await,
+        "a used code",
+    );
 
     for (path, what) in [
         (format!("/oidc/callback?code={code}"), "no state"),
-        (format!("/oidc/callback?code={code}&state={state}x"), "another state"),
-        (format!("/oidc/callback?code={code}&state="), "an empty state"),
+        (
+            format!("/oidc/callback?code={code}&state={state}x"),
+            "another state",
+        ),
+        (
+            format!("/oidc/callback?code={code}&state="),
+            "an empty state",
+        ),
     ] {
-        assert_refused(&fixture.get(&path, &[("cookie", &state_cookie)]).await, what);
+        assert_refused(
+            &fixture.get(&path, &[("cookie", &state_cookie)]).await,
+            what,
+        );
     }
     let (request, state_cookie, code) = authorize().await;
-    let mixed = format!("/oidc/callback?code={code}&state={}&iss=https://evil.example", request.get("state"));
+    let mixed = format!(
+        "/oidc/callback?code={code}&state={}&iss=https://evil.example",
+        request.get("state")
+    );
     assert_refused(
         &fixture.get(&mixed, &[("cookie", &state_cookie)]).await,
         "a response of another provider",
     );
     let (request, state_cookie, _) = authorize().await;
-    let denied = format!("/oidc/callback?error=access_denied&state={}", request.get("state"));
-    let error =
-        assert_refused(&fixture.get(&denied, &[("cookie", &state_cookie)]).await, "the provider refuses");
+    let denied = format!(
+        "/oidc/callback?error=access_denied&state={}",
+        request.get("state")
+    );
+    let error = assert_refused(
+        &fixture.get(&denied, &[("cookie", &state_cookie)]).await,
+        "the provider refuses",
+    );
     assert_eq!(error, SignInError::Refused);
     // A stolen code is useless without its verifier.
     let (victim, _, code) = authorize().await;
@@ -229,7 +345,12 @@ async fn code_is_single_use_and_bound_to_browser() {
         "the code of another sign-in",
     );
 
-    for back in ["//evil.example", "https://evil.example", "/%5Cevil.example", "evil"] {
+    for back in [
+        "//evil.example",
+        "https://evil.example",
+        "/%5Cevil.example",
+        "evil",
+    ] {
         let reply = fixture.get(&format!("/oidc/start?back={back}"), &[]).await;
         assert_eq!(reply.problem().code, RefusalCode::BadRequest, "{back}");
     }
@@ -239,15 +360,26 @@ async fn code_is_single_use_and_bound_to_browser() {
 async fn step_up_needs_fresh_proof_of_same_user() {
     let fixture = OidcFixture::start().await;
     let reply = fixture.get("/oidc/start?again=true", &[]).await;
-    assert_eq!(sign_in_error(&reply), Some(SignInError::Ended), "step-up needs a session");
+    assert_eq!(
+        sign_in_error(&reply),
+        Some(SignInError::Ended),
+        "step-up needs a session"
+    );
     let now = zooscope::clock::now().0 / 1_000;
     let cookie = session_cookie(&fixture.sign_in(TokenSignature::Rsa, |_| {}).await).unwrap();
     let step_up = async |change: &dyn Fn(&mut Value)| {
-        let (request, state_cookie) = fixture.start_sign_in("?again=true", &[("cookie", &cookie)]).await;
-        assert_eq!((request.get("prompt"), request.get("max_age")), ("login", "0"));
+        let (request, state_cookie) = fixture
+            .start_sign_in("?again=true", &[("cookie", &cookie)])
+            .await;
+        assert_eq!(
+            (request.get("prompt"), request.get("max_age")),
+            ("login", "0")
+        );
         let mut claims = fixture.idp.claims(&request, "sub-1", &["zk"]);
         change(&mut claims);
-        let code = fixture.idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
+        let code = fixture
+            .idp
+            .issue_code(&request, Some(&claims), TokenSignature::Rsa);
         fixture.finish_sign_in(&request, &state_cookie, &code).await
     };
     assert_refused(
@@ -256,7 +388,10 @@ async fn step_up_needs_fresh_proof_of_same_user() {
     );
     let missing = |claims: &mut Value| drop(claims.as_object_mut().unwrap().remove("auth_time"));
     assert_refused(&step_up(&missing).await, "no proof");
-    assert_refused(&step_up(&|claims| claims["sub"] = json!("sub-2")).await, "another user");
+    assert_refused(
+        &step_up(&|claims| claims["sub"] = json!("sub-2")).await,
+        "another user",
+    );
     assert_eq!(step_up(&|_| {}).await.status, 303);
 }
 
@@ -274,16 +409,28 @@ async fn only_provider_signs_users_out() {
         session_cookie(&reply).unwrap_or_else(|| panic!("{}: {}", reply.status, reply.text))
     };
     let (first, second) = (signed_in().await, signed_in().await);
-    let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2")).await;
+    let other = fixture
+        .sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2"))
+        .await;
     let other = session_cookie(&other).unwrap();
-    let is_signed_in =
-        async |cookie: &str| fixture.console.with_cookie(cookie).get("/session").await.status == 200;
+    let is_signed_in = async |cookie: &str| {
+        fixture
+            .console
+            .with_cookie(cookie)
+            .get("/session")
+            .await
+            .status
+            == 200
+    };
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let now = zooscope::clock::now().0 / 1_000;
 
     // Invalid logout tokens.
     let mut invalid: Vec<(&str, Value, TokenSignature)> = Vec::new();
-    for signature in INVALID_SIGNATURES.into_iter().chain([TokenSignature::Tampered]) {
+    for signature in INVALID_SIGNATURES
+        .into_iter()
+        .chain([TokenSignature::Tampered])
+    {
         invalid.push(("invalid signature", valid(), signature));
     }
     for (what, change) in [
@@ -299,8 +446,14 @@ async fn only_provider_signs_users_out() {
         ("no jti", json!({"jti": null})),
         ("a nonce", json!({"nonce": "n"})),
         ("no events", json!({"events": null})),
-        ("other events", json!({"events": {"http://schemas.openid.net/event/other": {}}})),
-        ("events as text", json!({"events": "http://schemas.openid.net/event/backchannel-logout"})),
+        (
+            "other events",
+            json!({"events": {"http://schemas.openid.net/event/other": {}}}),
+        ),
+        (
+            "events as text",
+            json!({"events": "http://schemas.openid.net/event/backchannel-logout"}),
+        ),
         (
             "event that is not an object",
             json!({"events": {"http://schemas.openid.net/event/backchannel-logout": 1}}),
@@ -318,7 +471,10 @@ async fn only_provider_signs_users_out() {
         }
         let reply = post_logout(&fixture.idp.sign(claims, *signature)).await;
         assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
-        assert!(is_signed_in(&first).await && is_signed_in(&second).await, "{what}");
+        assert!(
+            is_signed_in(&first).await && is_signed_in(&second).await,
+            "{what}"
+        );
     }
     for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
         assert!(post_logout(text).await.status >= 400, "{text}");
@@ -338,23 +494,35 @@ async fn only_provider_signs_users_out() {
         !is_signed_in(&first).await && !is_signed_in(&second).await,
         "all sessions of the user have ended"
     );
-    assert!(is_signed_in(&other).await, "other users keep their sessions");
+    assert!(
+        is_signed_in(&other).await,
+        "other users keep their sessions"
+    );
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
     // A logout token works once.
     let third = signed_in().await;
     assert_eq!(post_logout(&token).await.status, 400);
     assert!(is_signed_in(&third).await);
-    assert!(!fixture.console.log().contains(&token), "the token is not logged");
+    assert!(
+        !fixture.console.log().contains(&token),
+        "the token is not logged"
+    );
 
     // Most requests of a flood are refused immediately.
     let flood = (0..100).map(|number| {
-        let token = fixture
-            .idp
-            .sign(&fixture.idp.logout_claims("nobody", &format!("flood-{number}")), TokenSignature::WrongKey);
+        let token = fixture.idp.sign(
+            &fixture
+                .idp
+                .logout_claims("nobody", &format!("flood-{number}")),
+            TokenSignature::WrongKey,
+        );
         let post_logout = &post_logout;
         async move { post_logout(&token).await.status }
     });
     let statuses = futures::future::join_all(flood).await;
-    assert!(statuses.iter().filter(|status| **status == 503).count() >= 50, "{statuses:?}");
+    assert!(
+        statuses.iter().filter(|status| **status == 503).count() >= 50,
+        "{statuses:?}"
+    );
 }

@@ -34,25 +34,52 @@ async fn plan_is_bound_to_user_and_executed_once() {
     ] {
         let mut changed: Value = serde_json::to_value(&action).unwrap();
         changed[field] = value;
-        let reply = ann.post(&format!("/clusters/{CLUSTER}/plans"), &changed).await;
-        assert_eq!(reply.problem().code, RefusalCode::Changed, "{field}: {}", reply.text);
+        let reply = ann
+            .post(&format!("/clusters/{CLUSTER}/plans"), &changed)
+            .await;
+        assert_eq!(
+            reply.problem().code,
+            RefusalCode::Changed,
+            "{field}: {}",
+            reply.text
+        );
     }
     let plan = ann.plan(&action).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "ticket-1");
     for index in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
         let mut digest = plan.digest.clone().into_bytes();
         digest[index] = if digest[index] == b'0' { b'1' } else { b'0' };
-        let reply = ann.post_execution(&String::from_utf8(digest).unwrap(), &request).await;
+        let reply = ann
+            .post_execution(&String::from_utf8(digest).unwrap(), &request)
+            .await;
         assert_eq!(reply.problem().code, RefusalCode::UnknownPlan);
     }
-    assert_eq!(eve.post_execution(&plan.digest, &request).await.problem().code, RefusalCode::UnknownPlan);
-    client.set_data(items[0].path.as_str(), b"item 0", None).await.unwrap();
+    assert_eq!(
+        eve.post_execution(&plan.digest, &request)
+            .await
+            .problem()
+            .code,
+        RefusalCode::UnknownPlan
+    );
+    client
+        .set_data(items[0].path.as_str(), b"item 0", None)
+        .await
+        .unwrap();
     let reply = ann.post_execution(&plan.digest, &request).await;
     if reply.status == 200 {
-        assert_eq!(reply.json::<ExecutionResult>().outcome, Outcome::Refused, "{}", reply.text);
+        assert_eq!(
+            reply.json::<ExecutionResult>().outcome,
+            Outcome::Refused,
+            "{}",
+            reply.text
+        );
     } else {
         let code = reply.problem().code;
-        assert!(matches!(code, RefusalCode::Changed | RefusalCode::PlanChanged), "{}", reply.text);
+        assert!(
+            matches!(code, RefusalCode::Changed | RefusalCode::PlanChanged),
+            "{}",
+            reply.text
+        );
     }
 
     let plan = ann.plan(&dead_letter_action(&items[1])).await.unwrap();
@@ -62,20 +89,37 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let again = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(again.audit_id, done.audit_id);
     // Idempotency keys of other users are unknown too.
-    assert_eq!(eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code, RefusalCode::UnknownPlan);
-    assert_eq!(ann.execute_plan(&plan, "ticket-3").await.unwrap_err().code, RefusalCode::UnknownPlan);
+    assert_eq!(
+        eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code,
+        RefusalCode::UnknownPlan
+    );
+    assert_eq!(
+        ann.execute_plan(&plan, "ticket-3").await.unwrap_err().code,
+        RefusalCode::UnknownPlan
+    );
 
     // Reloading the rules invalidates all plans.
     let items = ann.wait_for_items("/ticket/queue", 3).await;
-    let plan = ann.plan(&dead_letter_action(items.last().unwrap())).await.unwrap();
+    let plan = ann
+        .plan(&dead_letter_action(items.last().unwrap()))
+        .await
+        .unwrap();
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/ticket/queue"}});
     let bulk = ann.plan_bulk(&bulk).await.unwrap();
     let execute_bulk = async |user: &ApiClient, key: &str| {
-        user.start_bulk(&bulk.digest, &confirmation(&bulk.confirm.expected, key)).await.unwrap_err().code
+        user.start_bulk(&bulk.digest, &confirmation(&bulk.confirm.expected, key))
+            .await
+            .unwrap_err()
+            .code
     };
     assert_eq!(execute_bulk(&eve, "bulk-1").await, RefusalCode::UnknownPlan);
-    console.add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n").await;
-    assert_eq!(ann.execute_plan(&plan, "ticket-4").await.unwrap_err().code, RefusalCode::UnknownPlan);
+    console
+        .add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n")
+        .await;
+    assert_eq!(
+        ann.execute_plan(&plan, "ticket-4").await.unwrap_err().code,
+        RefusalCode::UnknownPlan
+    );
     assert_eq!(execute_bulk(&ann, "bulk-2").await, RefusalCode::UnknownPlan);
 }
 
@@ -88,7 +132,10 @@ async fn concurrent_executions_run_plan_once() {
     let bob = console.sign_in("bob").await;
     bob.wait_for_items("/once/queue", 1).await;
     let put = json!({"type": "put", "queue": "/once/queue", "data": "bmV3"});
-    let plan = bob.plan(&serde_json::from_value(put).unwrap()).await.unwrap();
+    let plan = bob
+        .plan(&serde_json::from_value(put).unwrap())
+        .await
+        .unwrap();
     // The first execution is paused.
     console.arm_failpoint("intent", 1);
     let second = async {
@@ -101,7 +148,11 @@ async fn concurrent_executions_run_plan_once() {
     assert_eq!(first.json::<ExecutionResult>().outcome, Outcome::Done);
     assert_eq!(second.problem().code, RefusalCode::UnknownPlan);
     bob.wait_for_items("/once/queue", 2).await;
-    assert_eq!(client.list_children("/once/queue").await.unwrap().len(), 2, "one item was added");
+    assert_eq!(
+        client.list_children("/once/queue").await.unwrap().len(),
+        2,
+        "one item was added"
+    );
 }
 
 #[tokio::test]
@@ -109,20 +160,44 @@ async fn action_limit_covers_all_sessions_of_user() {
     let fixture = start_with_users("[limits]\nactions_per_minute = 3\n").await;
     let console = &fixture.console;
     create_items(&fixture.client().await, "/pace/queue", "item", 6).await;
-    let items = console.sign_in("ann").await.wait_for_items("/pace/queue", 6).await;
+    let items = console
+        .sign_in("ann")
+        .await
+        .wait_for_items("/pace/queue", 6)
+        .await;
     let mut codes = Vec::new();
     for (number, item) in items.iter().enumerate().take(5) {
         // Every action uses a new session.
         let ann = console.sign_in("ann").await;
         let plan = ann.plan(&dead_letter_action(item)).await.unwrap();
-        let reply = ann.post_confirmation(&plan, &format!("pace-{number}")).await;
-        codes.push(if reply.status == 200 { None } else { Some(reply.problem().code) });
+        let reply = ann
+            .post_confirmation(&plan, &format!("pace-{number}"))
+            .await;
+        codes.push(if reply.status == 200 {
+            None
+        } else {
+            Some(reply.problem().code)
+        });
     }
-    assert_eq!(codes, [None, None, None, Some(RefusalCode::TooMany), Some(RefusalCode::TooMany)]);
+    assert_eq!(
+        codes,
+        [
+            None,
+            None,
+            None,
+            Some(RefusalCode::TooMany),
+            Some(RefusalCode::TooMany)
+        ]
+    );
 }
 
 /// Pauses the execution at a failpoint, and applies the change there. The action must be refused.
-async fn assert_refused_after(console: &Console, action: &Action, point: &str, change: impl AsyncFnOnce()) {
+async fn assert_refused_after(
+    console: &Console,
+    action: &Action,
+    point: &str,
+    change: impl AsyncFnOnce(),
+) {
     let plan = console.plan(action).await.unwrap();
     console.arm_failpoint(point, 1);
     let changed = async {
@@ -150,8 +225,13 @@ async fn item_changed_before_transaction_is_kept() {
     create_items(&client, "/changed/queue", "item", 5).await;
     let items = console.wait_for_items("/changed/queue", 5).await;
     // Before the znode is read, after it, and right before the transaction.
-    let changes =
-        [("intent", true), ("intent", false), ("read", true), ("read", false), ("read_again", false)];
+    let changes = [
+        ("intent", true),
+        ("intent", false),
+        ("read", true),
+        ("read", false),
+        ("read_again", false),
+    ];
     for (item, (point, recreated)) in items.iter().zip(changes) {
         let path = item.path.as_str();
         assert_refused_after(console, &Action::Delete(item.into()), point, async || {
@@ -181,7 +261,11 @@ async fn holder_in_recreated_directory_is_kept() {
         let holder = eventually("the holder is shown", TIMEOUT, async || {
             let holder = console.wait_for_holder("/again/lock").await;
             let (_, stat) = client.get_data(&path).await.unwrap();
-            if holder.czxid.0 == stat.czxid { Ok(holder) } else { Err(holder) }
+            if holder.czxid.0 == stat.czxid {
+                Ok(holder)
+            } else {
+                Err(holder)
+            }
         })
         .await;
         // The new directory repeats the sequence number, so the znode has the same name.
@@ -204,19 +288,30 @@ async fn evict_with_additional_lock_needs_new_review() {
     let console = &fixture.console;
     kazoo.connect_client("owner").await;
     for name in ["one", "two"] {
-        kazoo.create("owner", name, "Lock", &format!("/more/{name}"), json!({})).await;
+        kazoo
+            .create("owner", name, "Lock", &format!("/more/{name}"), json!({}))
+            .await;
     }
     kazoo.hold("one").await;
     let session = console.wait_for_holder("/more/one").await.session.unwrap();
-    let reviewed = console.plan(&Action::Evict(SessionTarget { session })).await.unwrap();
+    let reviewed = console
+        .plan(&Action::Evict(SessionTarget { session }))
+        .await
+        .unwrap();
     assert_eq!(reviewed.deleted_znodes().count(), 1);
     // The session acquires another lock during the review.
     kazoo.hold("two").await;
     console.wait_for_holder("/more/two").await;
     let refused = console.execute_plan(&reviewed, "more-1").await.unwrap_err();
-    assert_eq!((refused.status, refused.code), (409, RefusalCode::PlanChanged));
+    assert_eq!(
+        (refused.status, refused.code),
+        (409, RefusalCode::PlanChanged)
+    );
     let plan = refused.plan.expect("the new plan");
-    assert!(plan.deleted_znodes().count() == 2 && plan.digest != reviewed.digest, "{plan:?}");
+    assert!(
+        plan.deleted_znodes().count() == 2 && plan.digest != reviewed.digest,
+        "{plan:?}"
+    );
     for path in ["/more/one", "/more/two"] {
         console.wait_for_holder(path).await;
     }

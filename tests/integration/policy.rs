@@ -8,8 +8,8 @@ use harness::{ApiClient, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, PermissionsBody, PlanBody,
-    UserBody,
+    ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, PermissionsBody,
+    PlanBody, UserBody,
 };
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
@@ -23,7 +23,10 @@ async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
 }
 
 async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanBody {
-    user.post("/clusters/test/plans", action).await.result().unwrap()
+    user.post("/clusters/test/plans", action)
+        .await
+        .result()
+        .unwrap()
 }
 
 async fn execution_error(user: &ApiClient, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
@@ -44,7 +47,11 @@ async fn created_parent_directories_need_permission() {
     };
     let denied = dead_letter("/made/shut").await;
     let refused = ann.plan(&denied).await.unwrap_err();
-    assert_eq!(refused.code, RefusalCode::Forbidden, "`/closed` itself would be created: {refused:?}");
+    assert_eq!(
+        refused.code,
+        RefusalCode::Forbidden,
+        "`/closed` itself would be created: {refused:?}"
+    );
     ann.execute_action(&dead_letter("/made/free").await).await;
     assert_eq!(child_names(&client, "/open/in/letters").await.len(), 1);
     // Existing directories need no permission.
@@ -75,23 +82,54 @@ async fn policy_rules_restrict_actions_by_path() {
     ] {
         let planned = user.plan(action).await;
         let refused = planned.as_ref().err().map(|problem| problem.code);
-        assert_eq!(refused, (!allowed).then_some(RefusalCode::Forbidden), "{action:?}");
+        assert_eq!(
+            refused,
+            (!allowed).then_some(RefusalCode::Forbidden),
+            "{action:?}"
+        );
         let path = action.path().unwrap().to_string();
-        let permissions: PermissionsBody = user.get_json(&format!("/clusters/test/may?path={path}")).await;
-        let release =
-            permissions.permissions.iter().find(|permission| permission.permission == "release").unwrap();
-        assert_eq!((release.allowed, release.because.is_none()), (allowed, allowed), "{path}");
+        let permissions: PermissionsBody = user
+            .get_json(&format!("/clusters/test/may?path={path}"))
+            .await;
+        let release = permissions
+            .permissions
+            .iter()
+            .find(|permission| permission.permission == "release")
+            .unwrap();
+        assert_eq!(
+            (release.allowed, release.because.is_none()),
+            (allowed, allowed),
+            "{path}"
+        );
     }
     // A plan belongs to the user who reviewed it.
     let plan = plan_with_requirements(&bob, &pay).await;
     assert_eq!(plan.requirements.tickets, ["INC-*"]);
     let body = confirmation(&plan.plan.confirm.expected, "pay-1");
-    assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::UnknownPlan);
-    assert_eq!(execution_error(&vic, &plan.plan, &body).await, RefusalCode::UnknownPlan);
-    assert_eq!(execution_error(&bob, &plan.plan, &body).await, RefusalCode::NoTicket);
-    let other = ExecuteRequest { ticket: Some("CHG-1".into()), ..body.clone() };
-    assert_eq!(execution_error(&bob, &plan.plan, &other).await, RefusalCode::NoTicket);
-    let with_ticket = ExecuteRequest { ticket: Some("INC-7".into()), ..body };
+    assert_eq!(
+        execution_error(&ann, &plan.plan, &body).await,
+        RefusalCode::UnknownPlan
+    );
+    assert_eq!(
+        execution_error(&vic, &plan.plan, &body).await,
+        RefusalCode::UnknownPlan
+    );
+    assert_eq!(
+        execution_error(&bob, &plan.plan, &body).await,
+        RefusalCode::NoTicket
+    );
+    let other = ExecuteRequest {
+        ticket: Some("CHG-1".into()),
+        ..body.clone()
+    };
+    assert_eq!(
+        execution_error(&bob, &plan.plan, &other).await,
+        RefusalCode::NoTicket
+    );
+    let with_ticket = ExecuteRequest {
+        ticket: Some("INC-7".into()),
+        ..body
+    };
     let executed = bob.execute(&plan.plan.digest, &with_ticket).await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
 
@@ -107,36 +145,64 @@ async fn policy_rules_restrict_actions_by_path() {
         assert_eq!(entry[key], value, "{key}");
     }
     let own_log: AuditPage = ann.get_json("/audit").await;
-    assert!(own_log.items.iter().all(|entry| entry.subject == "local:ann"), "{own_log:?}");
-    let entries: Vec<_> =
-        own_log.items.iter().map(|entry| (entry.kind.as_str(), entry.outcome.as_deref())).collect();
+    assert!(
+        own_log
+            .items
+            .iter()
+            .all(|entry| entry.subject == "local:ann"),
+        "{own_log:?}"
+    );
+    let entries: Vec<_> = own_log
+        .items
+        .iter()
+        .map(|entry| (entry.kind.as_str(), entry.outcome.as_deref()))
+        .collect();
     let denied = ("release", Some("denied"));
-    assert_eq!(entries, [denied, denied, ("login", Some("done"))], "denied actions and the sign-in");
+    assert_eq!(
+        entries,
+        [denied, denied, ("login", Some("done"))],
+        "denied actions and the sign-in"
+    );
     assert_eq!(own_log.items[0].path, fixed.path().map(ToString::to_string));
     assert!(!own_log.items[0].detail.as_ref().unwrap().is_empty());
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
     assert_eq!(console.post("/login", &wrong).await.status, 401);
-    let logins = bob.get_json::<Value>("/audit?kind=login&outcome=denied").await;
+    let logins = bob
+        .get_json::<Value>("/audit?kind=login&outcome=denied")
+        .await;
     assert_eq!(logins["items"].as_array().unwrap().len(), 1, "{logins}");
     assert_eq!(logins["items"][0]["address"], "127.0.0.1");
-    assert!(!logins.to_string().contains("secret"), "no input is logged: {logins}");
+    assert!(
+        !logins.to_string().contains("secret"),
+        "no input is logged: {logins}"
+    );
 
     let first = hold_lock(&kazoo, &bob, "/slow/one").await;
     let second = hold_lock(&kazoo, &bob, "/slow/two").await;
     ann.execute_action(&first).await;
     let plan = ann.plan(&second).await.unwrap();
-    assert_eq!(ann.execute_plan(&plan, "slow-2").await.unwrap_err().code, RefusalCode::TooMany);
+    assert_eq!(
+        ann.execute_plan(&plan, "slow-2").await.unwrap_err().code,
+        RefusalCode::TooMany
+    );
     // The limit applies to the user, not to the session.
     let again = console.sign_in("ann").await;
-    assert_eq!(again.execute_plan(&plan, "slow-3").await.unwrap_err().code, RefusalCode::TooMany);
-    assert_eq!(bob.execute_plan(&plan, "slow-4").await.unwrap_err().code, RefusalCode::UnknownPlan);
+    assert_eq!(
+        again.execute_plan(&plan, "slow-3").await.unwrap_err().code,
+        RefusalCode::TooMany
+    );
+    assert_eq!(
+        bob.execute_plan(&plan, "slow-4").await.unwrap_err().code,
+        RefusalCode::UnknownPlan
+    );
     // Other users have a limit of their own.
     bob.execute_action(&second).await;
 }
 
 #[tokio::test]
 async fn approved_action_is_executed_once() {
-    let rules = "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
+    let rules =
+        "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
@@ -152,28 +218,64 @@ async fn approved_action_is_executed_once() {
         reply.json::<ApprovalRequired>().approval
     };
     let approval = request_approval().await;
-    assert_eq!(request_approval().await.id, approval.id, "the request is not repeated");
-    assert_eq!((approval.requested_by.as_str(), approval.state), ("ann", ApprovalState::Waiting));
-    let list = async |user: &ApiClient| user.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
-    assert_eq!([list(&vic).await, list(&ann).await, list(&bob).await, list(&eve).await], [0, 1, 1, 1]);
+    assert_eq!(
+        request_approval().await.id,
+        approval.id,
+        "the request is not repeated"
+    );
+    assert_eq!(
+        (approval.requested_by.as_str(), approval.state),
+        ("ann", ApprovalState::Waiting)
+    );
+    let list =
+        async |user: &ApiClient| user.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
+    assert_eq!(
+        [
+            list(&vic).await,
+            list(&ann).await,
+            list(&bob).await,
+            list(&eve).await
+        ],
+        [0, 1, 1, 1]
+    );
 
     let decision = json!({"digest": plan.digest, "reason": "seen"});
     let approve = format!("/approvals/{}/approve", approval.id);
-    for (user, expected) in [(&vic, RefusalCode::Forbidden), (&ann, RefusalCode::Forbidden)] {
-        assert_eq!(user.post(&approve, &decision).await.problem().code, expected);
+    for (user, expected) in [
+        (&vic, RefusalCode::Forbidden),
+        (&ann, RefusalCode::Forbidden),
+    ] {
+        assert_eq!(
+            user.post(&approve, &decision).await.problem().code,
+            expected
+        );
     }
     let other = json!({"digest": "another", "reason": "seen"});
-    assert_eq!(eve.post(&approve, &other).await.problem().code, RefusalCode::Changed);
-    let (first, second) = tokio::join!(eve.post(&approve, &decision), bob.post(&approve, &decision));
+    assert_eq!(
+        eve.post(&approve, &other).await.problem().code,
+        RefusalCode::Changed
+    );
+    let (first, second) =
+        tokio::join!(eve.post(&approve, &decision), bob.post(&approve, &decision));
     let mut statuses = [first.status, second.status];
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 409], "{} {}", first.text, second.text);
     // The approval is valid for this reason and user only.
-    let reason =
-        ExecuteRequest { reason: "something else".into(), idempotency_key: "two-2".into(), ..body.clone() };
+    let reason = ExecuteRequest {
+        reason: "something else".into(),
+        idempotency_key: "two-2".into(),
+        ..body.clone()
+    };
     assert_eq!(ann.post_execution(&plan.digest, &reason).await.status, 202);
-    let by_bob = ExecuteRequest { idempotency_key: "two-3".into(), ..body.clone() };
-    assert_eq!(bob.post_execution(&plan.digest, &by_bob).await.status, 404, "he has not reviewed a plan");
+    let by_bob = ExecuteRequest {
+        idempotency_key: "two-3".into(),
+        ..body.clone()
+    };
+    assert_eq!(
+        bob.post_execution(&plan.digest, &by_bob).await.status,
+        404,
+        "he has not reviewed a plan"
+    );
     assert_eq!(bob.plan(&action).await.unwrap().digest, plan.digest);
     assert_eq!(
         bob.post_execution(&plan.digest, &by_bob).await.status,
@@ -185,23 +287,37 @@ async fn approved_action_is_executed_once() {
     let executed: ExecutionResult = reply.json();
     assert_eq!(executed.outcome, Outcome::Done, "{}", reply.text);
     let old_holder = kazoo.report().await.get("-two-lock").unwrap().clone();
-    assert_eq!(old_holder.holds, Some(true), "the old holder is not notified");
+    assert_eq!(
+        old_holder.holds,
+        Some(true),
+        "the old holder is not notified"
+    );
     // A repeated request returns the first outcome.
     assert_eq!(
-        ann.post_execution(&plan.digest, &body).await.json::<ExecutionResult>().audit_id,
+        ann.post_execution(&plan.digest, &body)
+            .await
+            .json::<ExecutionResult>()
+            .audit_id,
         executed.audit_id
     );
-    let again = ExecuteRequest { idempotency_key: "two-4".into(), ..body };
+    let again = ExecuteRequest {
+        idempotency_key: "two-4".into(),
+        ..body
+    };
     let repeated = ann.post_execution(&plan.digest, &again).await;
     assert_ne!(repeated.status, 200, "{}", repeated.text);
     let audit: Value = bob.get_json("/audit?limit=100").await;
     let text = audit.to_string();
-    assert!(text.contains("request approval of release") && text.contains("approve the plan"), "{text}");
+    assert!(
+        text.contains("request approval of release") && text.contains("approve the plan"),
+        "{text}"
+    );
 }
 
 #[tokio::test]
 async fn changed_action_is_not_approved_or_executed() {
-    let rules = "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
+    let rules =
+        "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
@@ -214,12 +330,25 @@ async fn changed_action_is_not_approved_or_executed() {
     };
     let (plan, body, id) = request_approval("/two/rejected", "r-1").await;
     let decision = json!({"digest": plan.digest, "reason": "no"});
-    assert_eq!(bob.post(&format!("/approvals/{id}/reject"), &decision).await.status, 200);
-    assert_eq!(execution_error(&ann, &plan, &body).await, RefusalCode::Rejected);
+    assert_eq!(
+        bob.post(&format!("/approvals/{id}/reject"), &decision)
+            .await
+            .status,
+        200
+    );
+    assert_eq!(
+        execution_error(&ann, &plan, &body).await,
+        RefusalCode::Rejected
+    );
 
     let (plan, body, id) = request_approval("/two/drifts", "d-1").await;
     let decision = json!({"digest": plan.digest, "reason": "yes"});
-    assert_eq!(bob.post(&format!("/approvals/{id}/approve"), &decision).await.status, 200);
+    assert_eq!(
+        bob.post(&format!("/approvals/{id}/approve"), &decision)
+            .await
+            .status,
+        200
+    );
     kazoo.release("-two-drifts").await.unwrap();
     kazoo.wait_for_state("-two-drifts", ObjectState::Idle).await;
     wait_until_changed(&ann, &id).await;
@@ -231,13 +360,18 @@ async fn changed_action_is_not_approved_or_executed() {
     kazoo.wait_for_state("-two-gone", ObjectState::Idle).await;
     wait_until_changed(&bob, &id).await;
     let decision = json!({"digest": plan.digest, "reason": "yes"});
-    let reply = bob.post(&format!("/approvals/{id}/approve"), &decision).await;
+    let reply = bob
+        .post(&format!("/approvals/{id}/approve"), &decision)
+        .await;
     assert_eq!(reply.problem().code, RefusalCode::Changed);
 }
 
 async fn wait_until_changed(user: &ApiClient, approval_id: &str) {
     let is_changed = |approval: &ApprovalBody| approval.id == approval_id && approval.changed;
-    user.wait_for_json("/approvals", |approvals: &Vec<ApprovalBody>| approvals.iter().any(is_changed)).await;
+    user.wait_for_json("/approvals", |approvals: &Vec<ApprovalBody>| {
+        approvals.iter().any(is_changed)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -247,17 +381,45 @@ async fn freeze_survives_restart() {
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/cold/lock").await;
     let plan = ann.plan(&action).await.unwrap();
-    let frozen = ann.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
+    let frozen = ann
+        .post("/freeze", &json!({"on": true, "reason": "an incident"}))
+        .await;
     assert_eq!(frozen.status, 200, "{}", frozen.text);
-    assert!(frozen.json::<UserBody>().frozen.unwrap().contains("an incident"));
-    assert_eq!(ann.execute_plan(&plan, "cold-1").await.unwrap_err().code, RefusalCode::Frozen);
-    assert_eq!(ann.plan(&action).await.unwrap_err().code, RefusalCode::Frozen);
-    let unfreeze = ann.post("/freeze", &json!({"on": false, "reason": "it is over"})).await;
-    assert_eq!(unfreeze.problem().code, RefusalCode::Forbidden, "only administrators unfreeze");
+    assert!(
+        frozen
+            .json::<UserBody>()
+            .frozen
+            .unwrap()
+            .contains("an incident")
+    );
+    assert_eq!(
+        ann.execute_plan(&plan, "cold-1").await.unwrap_err().code,
+        RefusalCode::Frozen
+    );
+    assert_eq!(
+        ann.plan(&action).await.unwrap_err().code,
+        RefusalCode::Frozen
+    );
+    let unfreeze = ann
+        .post("/freeze", &json!({"on": false, "reason": "it is over"}))
+        .await;
+    assert_eq!(
+        unfreeze.problem().code,
+        RefusalCode::Forbidden,
+        "only administrators unfreeze"
+    );
     fixture.console.restart().await;
     let bob = fixture.console.sign_in("bob").await;
-    assert_eq!(bob.plan(&action).await.unwrap_err().code, RefusalCode::Frozen);
-    assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "it is over"})).await.status, 200);
+    assert_eq!(
+        bob.plan(&action).await.unwrap_err().code,
+        RefusalCode::Frozen
+    );
+    assert_eq!(
+        bob.post("/freeze", &json!({"on": false, "reason": "it is over"}))
+            .await
+            .status,
+        200
+    );
     bob.wait_for_plan(&action).await;
     bob.execute_action(&action).await;
 }
@@ -273,8 +435,16 @@ async fn old_sign_in_requires_step_up() {
     assert_eq!(plan.requirements.step_up_ms, Some(3_000));
     tokio::time::sleep(Duration::from_millis(3_100)).await;
     let body = confirmation(&plan.plan.confirm.expected, "up-1");
-    assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::StepUp);
-    let reply = ann.post("/session/step-up", &json!({"password": harness::user::PASSWORD})).await;
+    assert_eq!(
+        execution_error(&ann, &plan.plan, &body).await,
+        RefusalCode::StepUp
+    );
+    let reply = ann
+        .post(
+            "/session/step-up",
+            &json!({"password": harness::user::PASSWORD}),
+        )
+        .await;
     let cookie = harness::user::session_cookie(&reply).unwrap();
     let ann = fixture.console.with_cookie(cookie);
     let executed = ann.execute(&plan.plan.digest, &body).await.unwrap();
@@ -291,36 +461,60 @@ async fn restore_can_require_approval() {
     create_items(&client, "/two/queue", "item", 2).await;
     let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/two/queue", 2).await;
-    let (_, deleted) = ann.execute_action(&Action::Delete(Target::from(&items[0]))).await;
+    let (_, deleted) = ann
+        .execute_action(&Action::Delete(Target::from(&items[0])))
+        .await;
 
     // The policy for these paths allows it, although `restore` itself names no path.
-    let restore = Action::Restore(Restore { audit_id: deleted.audit_id });
+    let restore = Action::Restore(Restore {
+        audit_id: deleted.audit_id,
+    });
     let plan = ann.plan(&restore).await.unwrap();
     let body = confirmation(&plan.confirm.expected, "back");
     let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
     let approvals: Vec<ApprovalBody> = eve.get_json("/approvals").await;
     assert!(!approvals[0].changed, "{approvals:?}");
     let decision = json!({"digest": plan.digest, "reason": "seen"});
-    let reply = eve.post(&format!("/approvals/{}/approve", waiting.approval.id), &decision).await;
+    let reply = eve
+        .post(
+            &format!("/approvals/{}/approve", waiting.approval.id),
+            &decision,
+        )
+        .await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     let restored = ann.execute(&plan.digest, &body).await.unwrap();
     assert_eq!(restored.outcome, Outcome::Done, "{:?}", restored.refusal);
-    let audit: Value = console.sign_in("bob").await.get_json("/audit?limit=100").await;
+    let audit: Value = console
+        .sign_in("bob")
+        .await
+        .get_json("/audit?limit=100")
+        .await;
     assert!(audit.to_string().contains("approved by eve"), "{audit}");
 }
 
 #[tokio::test]
 async fn denial_applies_to_actions_without_path() {
-    let rules =
-        "[[policy]]\npath = '/**'\ndeny = { operator = ['freeze', 'approve'], admin = ['read_audit'] }\n";
+    let rules = "[[policy]]\npath = '/**'\ndeny = { operator = ['freeze', 'approve'], admin = ['read_audit'] }\n";
     let fixture = start_with_users(rules).await;
     let console = &fixture.console;
     let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});
-    assert_eq!(eve.post("/freeze", &freeze).await.problem().code, RefusalCode::Forbidden);
+    assert_eq!(
+        eve.post("/freeze", &freeze).await.problem().code,
+        RefusalCode::Forbidden
+    );
     let decision = json!({"digest": "none", "reason": "seen"});
-    assert_eq!(eve.post("/approvals/none/approve", &decision).await.problem().code, RefusalCode::Forbidden);
+    assert_eq!(
+        eve.post("/approvals/none/approve", &decision)
+            .await
+            .problem()
+            .code,
+        RefusalCode::Forbidden
+    );
     assert_eq!(bob.post("/freeze", &freeze).await.status, 200);
     let audit: AuditPage = bob.get_json("/audit?limit=100").await;
-    assert!(audit.items.iter().all(|entry| entry.subject == "local:bob"), "{audit:?}");
+    assert!(
+        audit.items.iter().all(|entry| entry.subject == "local:bob"),
+        "{audit:?}"
+    );
 }

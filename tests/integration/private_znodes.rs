@@ -2,7 +2,9 @@
 
 use harness::history::wait_for_recording;
 use harness::private::{self, contend, loosen, tighten, wait_for_order};
-use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT, kazoo_contender};
+use harness::zookeeper::{
+    self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT, kazoo_contender,
+};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::Value;
 use zookeeper_client::{Client, CreateMode};
@@ -20,7 +22,10 @@ async fn start(options: Options) -> (Fixture, Client) {
 async fn wait_for_children(console: &Console, path: &str, expected: &[(&str, bool)]) {
     eventually(&format!("{path} has {expected:?}"), TIMEOUT, async || {
         let rows = console.children(path).await;
-        let matches = rows.iter().map(|row| (row.name.as_str(), row.readable)).eq(expected.iter().copied());
+        let matches = rows
+            .iter()
+            .map(|row| (row.name.as_str(), row.readable))
+            .eq(expected.iter().copied());
         if matches { Ok(()) } else { Err(rows) }
     })
     .await;
@@ -37,7 +42,10 @@ async fn private_znodes_come_and_go_in_one_session() {
 
     let secret = private::options(CreateMode::Persistent);
     for directory in ["/app/small", "/app/large"] {
-        owner.create(&format!("{directory}/a"), b"data", &secret).await.unwrap();
+        owner
+            .create(&format!("{directory}/a"), b"data", &secret)
+            .await
+            .unwrap();
     }
     for directory in ["/app/small", "/app/large"] {
         wait_for_children(console, directory, &[("a", false)]).await;
@@ -49,7 +57,9 @@ async fn private_znodes_come_and_go_in_one_session() {
     // The number of children stays the same.
     let mut replacement = owner.new_multi_writer();
     replacement.add_delete("/app/small/a", None).unwrap();
-    replacement.add_create("/app/small/b", b"", &secret).unwrap();
+    replacement
+        .add_create("/app/small/b", b"", &secret)
+        .unwrap();
     replacement.commit().await.unwrap();
     loosen(&owner, "/app/large/a").await;
     wait_for_children(console, "/app/small", &[("b", false)]).await;
@@ -62,8 +72,14 @@ async fn private_znodes_come_and_go_in_one_session() {
 #[tokio::test]
 async fn readable_znode_below_a_private_one_survives_a_new_scan() {
     let (fixture, proxy) = Fixture::start_behind_proxy("").await;
-    let (console, owner) = (&fixture.console, private::client(&fixture.zookeeper.connect()).await);
-    owner.create("/app", b"", &private::options(CreateMode::Persistent)).await.unwrap();
+    let (console, owner) = (
+        &fixture.console,
+        private::client(&fixture.zookeeper.connect()).await,
+    );
+    owner
+        .create("/app", b"", &private::options(CreateMode::Persistent))
+        .await
+        .unwrap();
     owner.create("/app/lock", b"", &PERSISTENT).await.unwrap();
     let holder = contend(&owner, "/app/lock", &EPHEMERAL_SEQUENTIAL).await;
     wait_for_order(console, "/app/lock", std::slice::from_ref(&holder)).await;
@@ -81,11 +97,19 @@ async fn private_members_follow_and_get_their_owners() {
     let options = private::options(CreateMode::EphemeralSequential);
     private::assert_hand_overs_follow(console, &owner, "/lock", &options).await;
 
-    let lock = console.wait_for_lock("/lock", |lock| lock.holders[0].session.is_some()).await;
+    let lock = console
+        .wait_for_lock("/lock", |lock| lock.holders[0].session.is_some())
+        .await;
     let holder = &lock.holders[0];
-    assert_eq!(holder.session.unwrap().to_string(), zookeeper::session_id(&owner));
+    assert_eq!(
+        holder.session.unwrap().to_string(),
+        zookeeper::session_id(&owner)
+    );
     assert_eq!(holder.identity, None);
-    let refusal = console.plan(&Action::Release(holder.into())).await.unwrap_err();
+    let refusal = console
+        .plan(&Action::Release(holder.into()))
+        .await
+        .unwrap_err();
     assert_eq!(refusal.code, RefusalCode::NoAuth, "{refusal:?}");
 }
 
@@ -99,28 +123,43 @@ async fn waiter_behind_a_new_private_holder_never_holds() {
     // Only the waiter causes an event.
     let order = [0, 1].map(|number| format!("/lock/{}", kazoo_contender(number)));
     let mut both = owner.new_multi_writer();
-    both.add_create(&order[0], b"", &private::options(CreateMode::Ephemeral)).unwrap();
+    both.add_create(&order[0], b"", &private::options(CreateMode::Ephemeral))
+        .unwrap();
     both.add_create(&order[1], b"", &EPHEMERAL).unwrap();
     both.commit().await.unwrap();
     wait_for_order(console, "/lock", &order).await;
 
     let has_both = |timeline: &LockTimeline| timeline.contenders.len() == 2;
-    let timeline = console.wait_for_json("/clusters/test/history/lock?path=/lock", has_both).await;
-    let waiter = timeline.contenders.iter().find(|contender| contender.name == kazoo_contender(1));
+    let timeline = console
+        .wait_for_json("/clusters/test/history/lock?path=/lock", has_both)
+        .await;
+    let waiter = timeline
+        .contenders
+        .iter()
+        .find(|contender| contender.name == kazoo_contender(1));
     assert_eq!(waiter.unwrap().acquired, None);
 }
 
 #[tokio::test]
 async fn private_lock_without_dump_is_no_warning() {
-    let options = Options { extra: vec!["4lw.commands.whitelist=srvr".to_owned()], ..zookeeper::options() };
+    let options = Options {
+        extra: vec!["4lw.commands.whitelist=srvr".to_owned()],
+        ..zookeeper::options()
+    };
     let (fixture, owner) = start(options).await;
     let options = private::options(CreateMode::EphemeralSequential);
     zookeeper::put(&owner, "/lock", b"").await;
-    let order = [contend(&owner, "/lock", &options).await, contend(&owner, "/lock", &options).await];
+    let order = [
+        contend(&owner, "/lock", &options).await,
+        contend(&owner, "/lock", &options).await,
+    ];
 
     wait_for_order(&fixture.console, "/lock", &order).await;
     let lock = fixture.console.lock("/lock").await.unwrap().lock;
-    assert_eq!((lock.holders[0].session, lock.holders[0].has_stat()), (None, false));
+    assert_eq!(
+        (lock.holders[0].session, lock.holders[0].has_stat()),
+        (None, false)
+    );
     assert_eq!(lock.findings, []);
 }
 
@@ -128,24 +167,48 @@ async fn private_lock_without_dump_is_no_warning() {
 async fn private_holder_keeps_its_age_until_it_is_replaced() {
     const LOCK: &str = "/ha/ActiveStandbyElectorLock";
     let (fixture, first) = start(zookeeper::options()).await;
-    let (console, second) = (&fixture.console, private::client(&fixture.zookeeper.connect()).await);
+    let (console, second) = (
+        &fixture.console,
+        private::client(&fixture.zookeeper.connect()).await,
+    );
     let wait_for_owner = async |client: &Client| {
         let owner = Some(SessionId(client.session_id().0));
-        console.wait_for_lock(LOCK, |lock| lock.holders[0].session == owner).await
+        console
+            .wait_for_lock(LOCK, |lock| lock.holders[0].session == owner)
+            .await
     };
     zookeeper::put(&first, "/ha", b"").await;
-    first.create(LOCK, b"", &private::options(CreateMode::Ephemeral)).await.unwrap();
+    first
+        .create(LOCK, b"", &private::options(CreateMode::Ephemeral))
+        .await
+        .unwrap();
     let before = wait_for_owner(&first).await;
     assert!(!before.held_seen, "no event has shown when it was acquired");
 
-    first.create("/ha/ActiveBreadCrumb", b"", &private::options(CreateMode::Persistent)).await.unwrap();
-    wait_for_children(console, "/ha", &[("ActiveBreadCrumb", false), ("ActiveStandbyElectorLock", false)])
-        .await;
+    first
+        .create(
+            "/ha/ActiveBreadCrumb",
+            b"",
+            &private::options(CreateMode::Persistent),
+        )
+        .await
+        .unwrap();
+    wait_for_children(
+        console,
+        "/ha",
+        &[
+            ("ActiveBreadCrumb", false),
+            ("ActiveStandbyElectorLock", false),
+        ],
+    )
+    .await;
     assert_eq!(wait_for_owner(&first).await.held_since, before.held_since);
 
     let mut replacement = second.new_multi_writer();
     replacement.add_delete(LOCK, None).unwrap();
-    replacement.add_create(LOCK, b"", &private::options(CreateMode::Ephemeral)).unwrap();
+    replacement
+        .add_create(LOCK, b"", &private::options(CreateMode::Ephemeral))
+        .unwrap();
     replacement.commit().await.unwrap();
     assert!(wait_for_owner(&second).await.held_since > before.held_since);
 }
@@ -161,7 +224,12 @@ async fn lock_follows_after_its_acls_are_tightened() {
 
     tighten(&owner, &holder).await;
     owner.delete(&holder, None).await.unwrap();
-    let last = contend(&owner, "/lock", &private::options(CreateMode::EphemeralSequential)).await;
+    let last = contend(
+        &owner,
+        "/lock",
+        &private::options(CreateMode::EphemeralSequential),
+    )
+    .await;
     wait_for_order(console, "/lock", &[waiter.clone(), last.clone()]).await;
 
     tighten(&owner, "/lock").await;
@@ -169,7 +237,10 @@ async fn lock_follows_after_its_acls_are_tightened() {
         console.lock("/lock").await.map_or(Ok(()), Err)
     })
     .await;
-    let problem = console.get("/clusters/test/locks/at?path=/lock").await.problem();
+    let problem = console
+        .get("/clusters/test/locks/at?path=/lock")
+        .await
+        .problem();
     assert!(problem.detail.contains("no READ permission"), "{problem:?}");
     owner.delete(&waiter, None).await.unwrap();
     loosen(&owner, "/lock").await;
@@ -187,10 +258,16 @@ async fn data_leaves_the_console_when_read_is_taken_away() {
         }
     }
     let values = async |path: &str| -> Vec<ZnodeValue> {
-        console.get_json(&format!("/clusters/test/node/values?path={path}")).await
+        console
+            .get_json(&format!("/clusters/test/node/values?path={path}"))
+            .await
     };
-    let search =
-        async || console.get_json::<Value>("/clusters/test/search?q=second-secret").await.to_string();
+    let search = async || {
+        console
+            .get_json::<Value>("/clusters/test/search?q=second-secret")
+            .await
+            .to_string()
+    };
     assert_eq!(values("/app/opened").await.len(), 1);
     assert!(search().await.contains("/app/opened"));
 
@@ -199,10 +276,19 @@ async fn data_leaves_the_console_when_read_is_taken_away() {
     assert!(!console.node("/app/opened").await.unwrap().readable);
     wait_for_children(console, "/app", &[("opened", false), ("untouched", false)]).await;
 
-    assert_eq!((values("/app/opened").await, values("/app/untouched").await), (vec![], vec![]));
+    assert_eq!(
+        (values("/app/opened").await, values("/app/untouched").await),
+        (vec![], vec![])
+    );
     assert!(!search().await.contains("/app/"));
-    let children = console.get("/clusters/test/children?path=/app&values=true").await.text;
-    assert!(!children.contains("c2Vjb25k"), "`second` in base64: {children}");
+    let children = console
+        .get("/clusters/test/children?path=/app&values=true")
+        .await
+        .text;
+    assert!(
+        !children.contains("c2Vjb25k"),
+        "`second` in base64: {children}"
+    );
 }
 
 #[tokio::test]
@@ -214,7 +300,11 @@ async fn unreadable_root_is_named_as_the_cause() {
     for console in [&fixture.console, &late] {
         let cause = eventually("the console has failed", TIMEOUT, async || {
             let info = console.cluster_info().await.info;
-            if info.status == ClusterStatus::Failed { Ok(info.error.unwrap()) } else { Err(info) }
+            if info.status == ClusterStatus::Failed {
+                Ok(info.error.unwrap())
+            } else {
+                Err(info)
+            }
         })
         .await;
         assert!(cause.contains("may not read `/`"), "{cause}");

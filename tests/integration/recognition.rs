@@ -13,20 +13,30 @@ async fn unknown_lock_is_found_by_its_watches() {
     let peer = fixture.kazoo().await;
     let (console, path) = (&fixture.console, "/rust/app");
     let observer = fixture.client().await;
-    for (index, name) in ["first", "second", "third", "fourth"].into_iter().enumerate() {
+    for (index, name) in ["first", "second", "third", "fourth"]
+        .into_iter()
+        .enumerate()
+    {
         let peer = if index == 0 { &killed } else { &peer };
-        peer.create_client(name, "HandWrittenLock", path, json!({})).await;
+        peer.create_client(name, "HandWrittenLock", path, json!({}))
+            .await;
         peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
     // Listing the locks makes the console query watches.
     let lock = eventually("the lock is listed", TIMEOUT, async || {
         let locks = console.locks().await;
-        locks.into_iter().find(|body| body.lock.path.as_str() == path).ok_or("not yet")
+        locks
+            .into_iter()
+            .find(|body| body.lock.path.as_str() == path)
+            .ok_or("not yet")
     })
     .await
     .lock;
-    assert_eq!((lock.kind, lock.confidence, lock.blocked), (LockKind::Mutex, Confidence::Likely, 3));
+    assert_eq!(
+        (lock.kind, lock.confidence, lock.blocked),
+        (LockKind::Mutex, Confidence::Likely, 3)
+    );
 
     drop(killed);
     peer.wait_for_state("second", ObjectState::Holding).await;
@@ -49,16 +59,39 @@ async fn zookeeper_client_lock_is_recognised() {
     let held = first.lock(prefix(), b"one", options()).await.unwrap();
     let waiting = tokio::spawn({
         let second = second.clone();
-        async move { second.lock(prefix(), b"two", options()).await.map(LockClient::into_owned) }
+        async move {
+            second
+                .lock(prefix(), b"two", options())
+                .await
+                .map(LockClient::into_owned)
+        }
     });
-    let lock = fixture.console.wait_for_lock("/z/lock", |lock| lock.blocked == 1).await;
-    assert!(lock.recipe.0.contains(&"zookeeper-client.Lock".to_owned()), "{}", lock.recipe);
+    let lock = fixture
+        .console
+        .wait_for_lock("/z/lock", |lock| lock.blocked == 1)
+        .await;
+    assert!(
+        lock.recipe.0.contains(&"zookeeper-client.Lock".to_owned()),
+        "{}",
+        lock.recipe
+    );
     assert_eq!(lock.holders[0].path.as_str(), held.lock_path());
-    assert_eq!(lock.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
+    assert_eq!(
+        lock.holders[0].session.unwrap().to_string(),
+        zookeeper::session_id(&first)
+    );
     assert_eq!(lock.holders[0].identity.as_deref(), Some("one"));
-    assert_eq!(lock.waiters[0].session.unwrap().to_string(), zookeeper::session_id(&second));
+    assert_eq!(
+        lock.waiters[0].session.unwrap().to_string(),
+        zookeeper::session_id(&second)
+    );
     drop(held);
     let acquired = waiting.await.unwrap().unwrap();
     let is_second = |holder: &Member| holder.path.as_str() == acquired.lock_path();
-    fixture.console.wait_for_lock("/z/lock", |lock| lock.holders.first().is_some_and(is_second)).await;
+    fixture
+        .console
+        .wait_for_lock("/z/lock", |lock| {
+            lock.holders.first().is_some_and(is_second)
+        })
+        .await;
 }

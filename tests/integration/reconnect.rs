@@ -35,7 +35,9 @@ async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
         let path = |n: u64| format!("/load/n{}", n % 400);
         let done = tokio::time::timeout(Duration::from_secs(2), async {
             zk.create(&path(n), b"x", &PERSISTENT).await.ok();
-            zk.set_data(&path(n / 2), n.to_string().as_bytes(), None).await.ok();
+            zk.set_data(&path(n / 2), n.to_string().as_bytes(), None)
+                .await
+                .ok();
             zk.delete(&path(n + 200), None).await.ok();
         });
         if done.await.is_err() || zk.state() == zookeeper_client::SessionState::Disconnected {
@@ -51,14 +53,21 @@ async fn wait_for_status(
 ) -> Option<String> {
     eventually("the mirror has the expected status", limit, async || {
         let cluster = console.cluster_info().await;
-        if expected(cluster.info.status) { Ok(cluster.info.error) } else { Err(cluster) }
+        if expected(cluster.info.status) {
+            Ok(cluster.info.error)
+        } else {
+            Err(cluster)
+        }
     })
     .await
 }
 
 async fn journal_gaps(console: &Console) -> Vec<String> {
     let page: JournalPage = console.get_json("/clusters/test/events?limit=10000").await;
-    let gaps = page.events.into_iter().filter(|event| event.kind == EventKind::Gap);
+    let gaps = page
+        .events
+        .into_iter()
+        .filter(|event| event.kind == EventKind::Gap);
     gaps.filter_map(|event| event.note).collect()
 }
 
@@ -72,22 +81,33 @@ async fn killed_server_is_mirrored_again() {
         kill_under_load(&mut fixture).await;
     }
     let gaps = journal_gaps(&fixture.console).await;
-    assert!(gaps.iter().any(|note| note.contains("disconnected for")), "{gaps:?}");
+    assert!(
+        gaps.iter().any(|note| note.contains("disconnected for")),
+        "{gaps:?}"
+    );
 }
 
 async fn kill_under_load(fixture: &mut Fixture) {
     let connect = fixture.zookeeper.connect();
     let stop = Arc::new(AtomicBool::new(false));
-    let loads: Vec<_> =
-        (0..3).map(|_| tokio::spawn(write_until_stopped(connect.clone(), stop.clone()))).collect();
+    let loads: Vec<_> = (0..3)
+        .map(|_| tokio::spawn(write_until_stopped(connect.clone(), stop.clone())))
+        .collect();
     tokio::time::sleep(Duration::from_secs(2)).await;
 
     fixture.zookeeper.kill9();
-    let error =
-        wait_for_status(&fixture.console, Duration::from_secs(5), |status| status == ClusterStatus::Stale)
-            .await;
-    assert!(error.is_some_and(|error| error.len() > 20), "the reason is shown");
-    assert!(!fixture.console.children("/still").await.is_empty(), "the last known state is still shown");
+    let error = wait_for_status(&fixture.console, Duration::from_secs(5), |status| {
+        status == ClusterStatus::Stale
+    })
+    .await;
+    assert!(
+        error.is_some_and(|error| error.len() > 20),
+        "the reason is shown"
+    );
+    assert!(
+        !fixture.console.children("/still").await.is_empty(),
+        "the last known state is still shown"
+    );
     tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.zookeeper.restart().await.unwrap();
     let restarted_at = Instant::now();
@@ -98,9 +118,22 @@ async fn kill_under_load(fixture: &mut Fixture) {
     }
     let observer = fixture.client().await;
     // `make soak` runs this test alone.
-    let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 { 5 } else { 20 });
-    assert_matches_tree(&fixture.console, &observer, "/", limit.saturating_sub(restarted_at.elapsed())).await;
-    wait_for_status(&fixture.console, limit, |status| status == ClusterStatus::Live).await;
+    let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 {
+        5
+    } else {
+        20
+    });
+    assert_matches_tree(
+        &fixture.console,
+        &observer,
+        "/",
+        limit.saturating_sub(restarted_at.elapsed()),
+    )
+    .await;
+    wait_for_status(&fixture.console, limit, |status| {
+        status == ClusterStatus::Live
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -110,18 +143,24 @@ async fn new_session_streams_only_differences() {
     zookeeper::create_children(&client, "/kept", "n", 500, b"x").await;
     let proxy = Proxy::start(&server.connect()).await;
     let connect = proxy.connect();
-    let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nsession_timeout_ms = 2000\n");
+    let config =
+        format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nsession_timeout_ms = 2000\n");
     let console = Console::start_configured(&config).await;
     let before = console.wait_until_live(TIMEOUT).await;
     let mut stream = StreamClient::open(&console).await;
     let path = ZnodePath::parse("/kept").unwrap();
-    let id = stream.subscribe(View::Children(ChildRange::first(path, 1_000))).await;
+    let id = stream
+        .subscribe(View::Children(ChildRange::first(path, 1_000)))
+        .await;
     let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
     stream.wait_for(id, "all children", has_total(500)).await;
     let counts = stream.counts;
 
     proxy.cut();
-    wait_for_status(&console, Duration::from_secs(5), |status| status != ClusterStatus::Live).await;
+    wait_for_status(&console, Duration::from_secs(5), |status| {
+        status != ClusterStatus::Live
+    })
+    .await;
     zookeeper::put(&client, "/kept/during-the-outage", b"").await;
     client.delete("/kept/n000007", None).await.unwrap();
     zookeeper::put(&client, "/kept/and-another", b"").await;
@@ -129,9 +168,15 @@ async fn new_session_streams_only_differences() {
     tokio::time::sleep(Duration::from_secs(6)).await;
     proxy.heal();
     let after = console.wait_until_live(TIMEOUT).await;
-    assert_ne!(before.info.session, after.info.session, "the session id has changed");
+    assert_ne!(
+        before.info.session, after.info.session,
+        "the session id has changed"
+    );
     stream.wait_for(id, "the differences", has_total(501)).await;
-    assert_eq!(stream.counts.snapshots, counts.snapshots, "no snapshot is sent again");
+    assert_eq!(
+        stream.counts.snapshots, counts.snapshots,
+        "no snapshot is sent again"
+    );
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
     let gaps = journal_gaps(&console).await;
@@ -154,7 +199,10 @@ async fn flapping_connection_loses_no_changes() {
         tokio::time::sleep(Duration::from_millis(150)).await;
     }
     assert_matches_tree(console, &client, "/flap", Duration::from_secs(10)).await;
-    wait_for_status(console, Duration::from_secs(5), |status| status == ClusterStatus::Live).await;
+    wait_for_status(console, Duration::from_secs(5), |status| {
+        status == ClusterStatus::Live
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -162,11 +210,20 @@ async fn unresponsive_server_makes_mirror_stale() {
     let fixture = Fixture::start().await;
     fixture.zookeeper.pause().unwrap();
     let paused_at = Instant::now();
-    wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Stale).await;
+    wait_for_status(&fixture.console, Duration::from_secs(15), |status| {
+        status == ClusterStatus::Stale
+    })
+    .await;
     let noticed = paused_at.elapsed();
     fixture.zookeeper.resume().unwrap();
-    wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Live).await;
-    assert!(noticed < Duration::from_secs(6), "detected after {noticed:?}");
+    wait_for_status(&fixture.console, Duration::from_secs(15), |status| {
+        status == ClusterStatus::Live
+    })
+    .await;
+    assert!(
+        noticed < Duration::from_secs(6),
+        "detected after {noticed:?}"
+    );
 }
 
 #[tokio::test]
@@ -177,25 +234,39 @@ async fn invalid_reply_length_ends_session() {
     zookeeper::create_children(&client, "/sound", "n", 500, b"x").await;
     let proxy = Proxy::start(&connect).await;
     let console = Console::start_live(&proxy.connect()).await;
-    for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1].into_iter().enumerate() {
+    for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1]
+        .into_iter()
+        .enumerate()
+    {
         let (before, sessions) = (console.resident_kib(), proxy.connections());
         proxy.inject(&[&length.to_be_bytes()[..], &[0; 4_096]].concat());
         eventually("a new session is opened", TIMEOUT, async || {
             let log = console.log();
             let errors = log.matches("which is invalid or too long").count();
-            if errors > number && proxy.connections() > sessions { Ok(()) } else { Err(log) }
+            if errors > number && proxy.connections() > sessions {
+                Ok(())
+            } else {
+                Err(log)
+            }
         })
         .await;
         console.wait_until_live(TIMEOUT).await;
         eventually("the journal has a gap", TIMEOUT, async || {
             let events: Value = console.get_json("/clusters/test/events?limit=10000").await;
-            let gaps =
-                events["events"].as_array().unwrap().iter().filter(|event| event["kind"] == "gap").count();
+            let gaps = events["events"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|event| event["kind"] == "gap")
+                .count();
             if gaps > number { Ok(()) } else { Err(events) }
         })
         .await;
         if let (Some(before), Some(after)) = (before, console.resident_kib()) {
-            assert!(after < before + 64 * 1024, "{length}: {before} KiB before, {after} KiB after");
+            assert!(
+                after < before + 64 * 1024,
+                "{length}: {before} KiB before, {after} KiB after"
+            );
         }
     }
     zookeeper::put(&client, "/sound/after", b"x").await;

@@ -17,16 +17,25 @@ const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
 pub(crate) fn routes() -> Vec<(String, String)> {
     let source: String = ROUTER_SOURCE.split_whitespace().collect();
     let calls = |name: &str| -> Vec<(&str, &str)> {
-        source.split(&format!(".{name}(\"")).skip(1).map(|rest| rest.split_once("\",").unwrap()).collect()
+        source
+            .split(&format!(".{name}(\""))
+            .skip(1)
+            .map(|rest| rest.split_once("\",").unwrap())
+            .collect()
     };
     let mut routes = BTreeSet::new();
     for method in ["get", "post", "put", "delete"] {
         routes.extend(
-            calls(method).into_iter().map(|(path, _)| (method.to_uppercase(), format!("/api/v1{path}"))),
+            calls(method)
+                .into_iter()
+                .map(|(path, _)| (method.to_uppercase(), format!("/api/v1{path}"))),
         );
     }
     for (path, rest) in calls("route") {
-        routes.insert((rest.split_once('(').unwrap().0.to_uppercase(), path.to_owned()));
+        routes.insert((
+            rest.split_once('(').unwrap().0.to_uppercase(),
+            path.to_owned(),
+        ));
     }
     // GET requests come first, and the freeze last.
     let mut routes = Vec::from_iter(routes);
@@ -44,12 +53,12 @@ enum RequiredAccess {
 fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Value)> {
     use RequiredAccess::Public;
     let target = json!({"type": "release", "path": "/nowhere/x", "czxid": "1", "version": 0});
-    let declaration =
-        json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
+    let declaration = json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let execute = json!({"reason": "a test", "idempotency_key": "k", "confirm": "x"});
     let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/nowhere"}});
     let decision = json!({"digest": "x", "reason": ""});
-    let [viewer, operator, admin] = [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
+    let [viewer, operator, admin] =
+        [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
     let viewer_get = |path: &'static str| (("GET", path), (viewer, Value::Null));
     BTreeMap::from([
         viewer_get("/api/v1/clusters"),
@@ -90,25 +99,61 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         viewer_get("/api/v1/sign-ins"),
         viewer_get("/api/v1/openapi.json"),
         viewer_get("/metrics"),
-        (("POST", "/api/v1/clusters/{cluster}/plans"), (operator, target)),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/plans"),
+            (operator, target),
+        ),
         // An unknown plan is reported before missing permissions.
-        (("POST", "/api/v1/clusters/{cluster}/plans/{digest}/execute"), (viewer, execute.clone())),
-        (("POST", "/api/v1/clusters/{cluster}/bulk"), (operator, bulk)),
-        (("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/execute"), (viewer, execute.clone())),
-        (("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/stop"), (operator, json!({}))),
-        (("POST", "/api/v1/clusters/{cluster}/recipes/try"), (operator, declaration.clone())),
-        (("POST", "/api/v1/clusters/{cluster}/incidents/{id}/mute"), (operator, json!({"minutes": 1}))),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/plans/{digest}/execute"),
+            (viewer, execute.clone()),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/bulk"),
+            (operator, bulk),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/execute"),
+            (viewer, execute.clone()),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/stop"),
+            (operator, json!({})),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/recipes/try"),
+            (operator, declaration.clone()),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/incidents/{id}/mute"),
+            (operator, json!({"minutes": 1})),
+        ),
         (("POST", "/api/v1/recipes"), (admin, declaration.clone())),
         (("PUT", "/api/v1/recipes/{name}"), (admin, declaration)),
         (("DELETE", "/api/v1/recipes/{name}"), (admin, Value::Null)),
-        (("POST", "/api/v1/freeze"), (operator, json!({"on": true, "reason": "a test"}))),
-        (("POST", "/api/v1/approvals/{id}/approve"), (admin, decision.clone())),
+        (
+            ("POST", "/api/v1/freeze"),
+            (operator, json!({"on": true, "reason": "a test"})),
+        ),
+        (
+            ("POST", "/api/v1/approvals/{id}/approve"),
+            (admin, decision.clone()),
+        ),
         (("POST", "/api/v1/approvals/{id}/reject"), (admin, decision)),
-        (("POST", "/api/v1/session/step-up"), (viewer, json!({"password": "wrong password"}))),
+        (
+            ("POST", "/api/v1/session/step-up"),
+            (viewer, json!({"password": "wrong password"})),
+        ),
         (("POST", "/api/v1/sign-ins/end-others"), (viewer, json!({}))),
         (("POST", "/api/v1/sign-ins/{id}/end"), (viewer, json!({}))),
         (("GET", "/api/v1/login"), (Public, Value::Null)),
-        (("POST", "/api/v1/login"), (Public, json!({"user": "nobody-at-all", "password": "wrong"}))),
+        (
+            ("POST", "/api/v1/login"),
+            (
+                Public,
+                json!({"user": "nobody-at-all", "password": "wrong"}),
+            ),
+        ),
         // Skipped, because it ends the session.
         (("POST", "/api/v1/logout"), (Public, json!({}))),
         (("GET", "/oidc/start"), (Public, Value::Null)),
@@ -122,8 +167,12 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
 
 /// Fills in the placeholders.
 pub(crate) fn example_url(path: &str) -> String {
-    let path = path.replace("{cluster}", "test").replace("{digest}", "no-such-digest");
-    let path = path.replace("{id}", "no-such-id").replace("{name}", "no-such-name");
+    let path = path
+        .replace("{cluster}", "test")
+        .replace("{digest}", "no-such-digest");
+    let path = path
+        .replace("{id}", "no-such-id")
+        .replace("{name}", "no-such-name");
     let query = match path.rsplit('/').next() {
         Some("at") if path.contains("sessions") => "?session=0x1",
         Some("export") if path.contains("audit") => "?format=json",
@@ -133,15 +182,33 @@ pub(crate) fn example_url(path: &str) -> String {
     format!("{path}{query}")
 }
 
-async fn request(user: &ApiClient, method: &str, path: &str, body: &Value) -> (u16, Option<RefusalCode>) {
-    let headers = if method == "GET" || method == "HEAD" { HeaderMap::new() } else { user.site_headers() };
-    let request = user.root_request(method, &example_url(path)).headers(headers);
-    let request = if body.is_null() { request } else { request.json(body) };
+async fn request(
+    user: &ApiClient,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> (u16, Option<RefusalCode>) {
+    let headers = if method == "GET" || method == "HEAD" {
+        HeaderMap::new()
+    } else {
+        user.site_headers()
+    };
+    let request = user
+        .root_request(method, &example_url(path))
+        .headers(headers);
+    let request = if body.is_null() {
+        request
+    } else {
+        request.json(body)
+    };
     let response = request.send().await.unwrap();
     let status = response.status().as_u16();
     let text = response.text().await.unwrap_or_default();
     let code = serde_json::from_str::<Value>(&text).ok();
-    (status, code.and_then(|value| serde_json::from_value(value["code"].clone()).ok()))
+    (
+        status,
+        code.and_then(|value| serde_json::from_value(value["code"].clone()).ok()),
+    )
 }
 
 #[tokio::test]
@@ -151,8 +218,10 @@ async fn routes_enforce_roles() {
     let table = access_table();
     let routes = routes();
     assert!(routes.len() > 30, "the router was parsed: {routes:?}");
-    let in_router: BTreeSet<_> =
-        routes.iter().map(|(method, path)| (method.as_str(), path.as_str())).collect();
+    let in_router: BTreeSet<_> = routes
+        .iter()
+        .map(|(method, path)| (method.as_str(), path.as_str()))
+        .collect();
     let in_table: BTreeSet<_> = table.keys().copied().collect();
     assert_eq!(in_router, in_table, "the table lists all routes");
     let anonymous = console.with_headers(&[]);
@@ -174,7 +243,11 @@ async fn routes_enforce_roles() {
                 (RequiredAccess::Public, 401, Some(RefusalCode::NotSignedIn))
                     | (RequiredAccess::Role(_), 403, Some(RefusalCode::Forbidden))
             );
-            assert_eq!(is_protected, role < *min_role, "{method} {path} as {role:?}: {status} {code:?}");
+            assert_eq!(
+                is_protected,
+                role < *min_role,
+                "{method} {path} as {role:?}: {status} {code:?}"
+            );
             assert!(status != 500, "{method} {path} as {role:?}");
             if *path == "/api/v1/freeze" && !is_protected {
                 let unfreeze = json!({"on": false, "reason": "a test"});
@@ -200,15 +273,18 @@ async fn get_requests_change_nothing() {
     let before = zookeeper::walk(&client, "/").await;
     let audit: Value = bob.get_json("/audit?limit=1000").await;
     // Exports of znodes are in the audit log.
-    for (method, path) in routes().into_iter().filter(|(_, path)| !path.ends_with("{cluster}/export")) {
+    for (method, path) in routes()
+        .into_iter()
+        .filter(|(_, path)| !path.ends_with("{cluster}/export"))
+    {
         for read_method in ["GET", "HEAD"] {
             let (status, _) = request(&bob, read_method, &path, &Value::Null).await;
             let expected = if method == "GET" {
                 status != 405
             } else {
                 // These support GET too.
-                let supports_get =
-                    ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str()) || path.ends_with("/bulk");
+                let supports_get = ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str())
+                    || path.ends_with("/bulk");
                 status == 405 || supports_get
             };
             assert!(expected && status != 500, "{read_method} {path}: {status}");
@@ -245,7 +321,15 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
         json!({"type": "put", "queue": "/off/queue", "data": "eA=="}),
         json!({"type": "create", "path": "/off/new"}),
     ] {
-        assert_eq!(console.post("/clusters/test/plans", &action).await.problem().code, expected, "{action}");
+        assert_eq!(
+            console
+                .post("/clusters/test/plans", &action)
+                .await
+                .problem()
+                .code,
+            expected,
+            "{action}"
+        );
     }
     for kind in ["requeue", "dead_letter", "delete"] {
         let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
@@ -254,20 +338,33 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
     }
     for digest in digests {
         for kind in ["plans", "bulk"] {
-            let execute = json!({"reason": "requested by a test", "idempotency_key": "off", "confirm": "3"});
-            let reply = console.post(&format!("/clusters/test/{kind}/{digest}/execute"), &execute).await;
+            let execute =
+                json!({"reason": "requested by a test", "idempotency_key": "off", "confirm": "3"});
+            let reply = console
+                .post(&format!("/clusters/test/{kind}/{digest}/execute"), &execute)
+                .await;
             assert_ne!(reply.status, 200, "{kind}: {}", reply.text);
         }
     }
     for ((method, path), (_, body)) in access_table() {
         // These don't change ZooKeeper.
-        if method == "GET" || ["freeze", "log", "sign-ins"].iter().any(|word| path.contains(word)) {
+        if method == "GET"
+            || ["freeze", "log", "sign-ins"]
+                .iter()
+                .any(|word| path.contains(word))
+        {
             continue;
         }
         let request = console.root_request(method, &example_url(path));
-        let reply = console.send(request.headers(console.site_headers()).json(&body)).await;
+        let reply = console
+            .send(request.headers(console.site_headers()).json(&body))
+            .await;
         let refused = reply.status >= 400 && reply.status != 500;
-        assert!(refused || path.contains("/try"), "{method} {path}: {}", reply.text);
+        assert!(
+            refused || path.contains("/try"),
+            "{method} {path}: {}",
+            reply.text
+        );
     }
 }
 
@@ -280,8 +377,15 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let action = dead_letter_action(&items[0]);
     let plan = fixture.console.plan(&action).await.unwrap();
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
-    let bulk: Value = fixture.console.post("/clusters/test/bulk", &bulk).await.json();
-    let digests = [plan.digest.clone(), bulk["digest"].as_str().unwrap().to_owned()];
+    let bulk: Value = fixture
+        .console
+        .post("/clusters/test/bulk", &bulk)
+        .await
+        .json();
+    let digests = [
+        plan.digest.clone(),
+        bulk["digest"].as_str().unwrap().to_owned(),
+    ];
     let before = write_counts(fixture.zookeeper.directory());
     assert!(!before.is_empty(), "the transaction log was read");
     let tree = zookeeper::walk(&client, "/").await;
@@ -294,10 +398,17 @@ async fn frozen_or_read_only_console_writes_nothing() {
     assert_eq!(fixture.console.post("/freeze", &unfreeze).await.status, 200);
 
     let connect = format!("test={}", fixture.zookeeper.connect());
-    fixture.console.restart_with(&[&connect], &["--read-only"]).await;
+    fixture
+        .console
+        .restart_with(&[&connect], &["--read-only"])
+        .await;
     fixture.console.wait_until_live(TIMEOUT).await;
     assert_changes_are_refused(&fixture, &digests, RefusalCode::ReadOnly).await;
-    assert_eq!(write_counts(fixture.zookeeper.directory()), before, "the transaction log has no new writes");
+    assert_eq!(
+        write_counts(fixture.zookeeper.directory()),
+        before,
+        "the transaction log has no new writes"
+    );
     assert_eq!(zookeeper::walk(&client, "/").await, tree);
 
     // Shows that the transaction log contains the console's writes.

@@ -33,7 +33,10 @@ async fn znodes_are_found_by_name_and_data() {
 
     let found = search("MAX_BATCH").await;
     assert_eq!(paths(&found), ["/config/billing", "/config/max_batch-docs"]);
-    assert_eq!((found.searched, found.truncated, &found.next), (found.total, 1, &None));
+    assert_eq!(
+        (found.searched, found.truncated, &found.next),
+        (found.total, 1, &None)
+    );
     assert_eq!(found.items[0].data.as_ref().unwrap().matched, "max_batch");
     for (query, expected) in [
         (r#"/"max_batch": \d+/"#, &["/config/billing"][..]),
@@ -45,13 +48,26 @@ async fn znodes_are_found_by_name_and_data() {
     }
 
     // The cursor may be deleted between two pages.
-    let first = console.get_json::<SearchPage>(&format!("{}&limit=1", search_url("max_batch"))).await;
+    let first = console
+        .get_json::<SearchPage>(&format!("{}&limit=1", search_url("max_batch")))
+        .await;
     assert_eq!(paths(&first), ["/config/billing"]);
     let next = first.next.unwrap();
     client.delete(next.as_str(), None).await.unwrap();
-    console.wait_for_json(&search_url("name:billing"), |page: &SearchPage| page.items.is_empty()).await;
-    let after = format!("{}&after={}", search_url("max_batch"), encode_query(next.as_str()));
-    assert_eq!(paths(&console.get_json(&after).await), ["/config/max_batch-docs"]);
+    console
+        .wait_for_json(&search_url("name:billing"), |page: &SearchPage| {
+            page.items.is_empty()
+        })
+        .await;
+    let after = format!(
+        "{}&after={}",
+        search_url("max_batch"),
+        encode_query(next.as_str())
+    );
+    assert_eq!(
+        paths(&console.get_json(&after).await),
+        ["/config/max_batch-docs"]
+    );
 }
 
 #[tokio::test]
@@ -62,12 +78,23 @@ async fn search_reveals_no_hidden_or_masked_znode() {
         zookeeper::put(&client, path, b"canary").await;
     }
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
-    ann.wait_for_json(&search_url("canary"), |found: &SearchPage| found.items.len() == 3).await;
+    ann.wait_for_json(&search_url("canary"), |found: &SearchPage| {
+        found.items.len() == 3
+    })
+    .await;
     for query in ["canary", "data:/^c/", "name:a size:6 data:/./"] {
-        assert_eq!(paths(&vic.get_json(&search_url(query)).await), ["/open/a"], "{query}");
+        assert_eq!(
+            paths(&vic.get_json(&search_url(query)).await),
+            ["/open/a"],
+            "{query}"
+        );
     }
     let names: SearchPage = vic.get_json(&search_url("name:a size:6")).await;
-    assert_eq!(paths(&names), ["/masked/a", "/open/a"], "its name is visible");
+    assert_eq!(
+        paths(&names),
+        ["/masked/a", "/open/a"],
+        "its name is visible"
+    );
     let total = async |user: &ApiClient| user.get_json::<SearchPage>(&search_url("x")).await.total;
     assert_eq!(total(&vic).await + 2, total(&ann).await);
     let after = format!("{}&after=/hidden/a", search_url("canary"));
@@ -78,8 +105,15 @@ async fn search_reveals_no_hidden_or_masked_znode() {
 async fn search_all_data(user: &ApiClient) -> SearchPage {
     let mut all = SearchPage::default();
     loop {
-        let after = all.next.take().map(|next| format!("&after={}", encode_query(next.as_str())));
-        let page = format!("{}&all_data=true{}", search_url("canary"), after.unwrap_or_default());
+        let after = all
+            .next
+            .take()
+            .map(|next| format!("&after={}", encode_query(next.as_str())));
+        let page = format!(
+            "{}&all_data=true{}",
+            search_url("canary"),
+            after.unwrap_or_default()
+        );
         let page: SearchPage = user.get_json(&page).await;
         all.items.extend(page.items);
         all.truncated += page.truncated;
@@ -126,21 +160,40 @@ async fn search_is_limited() {
         (&"a".repeat(1_025), "1024 bytes"),
     ] {
         let problem = vic.get(&search_url(query)).await.problem();
-        assert_eq!(problem.code, RefusalCode::BadRequest, "{query}: {}", problem.detail);
-        assert!(problem.detail.contains(reason), "{query}: {}", problem.detail);
+        assert_eq!(
+            problem.code,
+            RefusalCode::BadRequest,
+            "{query}: {}",
+            problem.detail
+        );
+        assert!(
+            problem.detail.contains(reason),
+            "{query}: {}",
+            problem.detail
+        );
     }
 
     // Unicode word boundaries are slow on letters that are not ASCII.
     let slow = search_url(r"/[é-ü]{40}\b[0-9a-z]/");
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/slow", "n", 10_000, "é".repeat(300).as_bytes()).await;
-    vic.wait_for_json(&search_url("name:n009999"), |found: &SearchPage| found.items.len() == 1).await;
+    vic.wait_for_json(&search_url("name:n009999"), |found: &SearchPage| {
+        found.items.len() == 1
+    })
+    .await;
     let page: SearchPage = vic.get_json(&slow).await;
-    assert!(page.next.is_some() && page.searched < page.total, "it ends after 250 ms: {page:?}");
+    assert!(
+        page.next.is_some() && page.searched < page.total,
+        "it ends after 250 ms: {page:?}"
+    );
     let replies = join_all((0..6).map(|_| vic.get(&slow))).await;
     let served = replies.iter().filter(|reply| reply.status == 200).count();
     let is_busy = |reply: &&Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
     assert_eq!(served + replies.iter().filter(is_busy).count(), 6);
     assert!((1..6).contains(&served), "{served} of 6 parallel searches");
-    assert_eq!(vic.get(&slow).await.status, 200, "a finished search does not count");
+    assert_eq!(
+        vic.get(&slow).await.status,
+        200,
+        "a finished search does not count"
+    );
 }

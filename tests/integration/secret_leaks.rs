@@ -20,10 +20,29 @@ async fn secrets_never_leak_even_after_panic() {
     let mut cookies = Vec::new();
     let console = &fixture.console;
     // Users type secrets into the wrong field.
-    replies.push(console.try_sign_in("typed-canary-as-name", "x").await.unwrap_err().text);
-    replies.push(console.try_sign_in("bob", "typed-canary-as-password").await.unwrap_err().text);
+    replies.push(
+        console
+            .try_sign_in("typed-canary-as-name", "x")
+            .await
+            .unwrap_err()
+            .text,
+    );
+    replies.push(
+        console
+            .try_sign_in("bob", "typed-canary-as-password")
+            .await
+            .unwrap_err()
+            .text,
+    );
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
-    cookies.push(session_cookie(&reply).unwrap().split_once('=').unwrap().1.to_owned());
+    cookies.push(
+        session_cookie(&reply)
+            .unwrap()
+            .split_once('=')
+            .unwrap()
+            .1
+            .to_owned(),
+    );
     replies.push(reply.text);
     let ci = console.with_headers(&[("authorization", &format!("Bearer {token}"))]);
     replies.push(ci.get("/session").await.text);
@@ -32,7 +51,14 @@ async fn secrets_never_leak_even_after_panic() {
     let (name, _) = bob.cookie().split_once('=').unwrap();
     let stale = console.with_cookie(&format!("{name}=stale-canary-cookie"));
     replies.push(stale.get("/session").await.text);
-    replies.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
+    replies.push(
+        bob.post(
+            "/session/step-up",
+            &json!({"password": "step-canary-password"}),
+        )
+        .await
+        .text,
+    );
     let items = bob.wait_for_items("/canaries/queue", 4).await;
     for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
         let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap();
@@ -42,13 +68,21 @@ async fn secrets_never_leak_even_after_panic() {
         replies.push(reply.text);
     }
     let log = console.log();
-    assert_eq!(log.matches("an execution failed unexpectedly").count(), 3, "{log}");
+    assert_eq!(
+        log.matches("an execution failed unexpectedly").count(),
+        3,
+        "{log}"
+    );
     let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap();
     let done = bob.post_confirmation(&plan, "p-9").await;
     assert_eq!(done.status, 200, "actions still work: {}", done.text);
-    for url in
-        ["/clusters", "/audit?limit=1000", "/session", "/clusters/test/events", "/audit/export?format=csv"]
-    {
+    for url in [
+        "/clusters",
+        "/audit?limit=1000",
+        "/session",
+        "/clusters/test/events",
+        "/audit/export?format=csv",
+    ] {
         replies.push(bob.get(url).await.text);
     }
     replies.push(bob.metrics().await);
@@ -71,40 +105,71 @@ async fn secrets_never_leak_even_after_panic() {
     // A stored hash would allow an offline search for the token.
     secrets.push(hex_sha256(token));
     let process = format!("/proc/{}", fixture.console.pid());
-    let read = |path: String| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+    let read = |path: String| {
+        String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+    };
     let mut outputs = vec![
         ("log".to_owned(), fixture.console.log()),
         ("environment".to_owned(), read(format!("{process}/environ"))),
-        ("command line".to_owned(), read(format!("{process}/cmdline"))),
+        (
+            "command line".to_owned(),
+            read(format!("{process}/cmdline")),
+        ),
     ];
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    for entry in std::fs::read_dir(fixture.console.data_dir()).unwrap().flatten() {
+    for entry in std::fs::read_dir(fixture.console.data_dir())
+        .unwrap()
+        .flatten()
+    {
         let name = entry.file_name().to_string_lossy().into_owned();
         let mode = entry.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "only the owner can read {name}");
         outputs.push((name, read(entry.path().display().to_string())));
     }
     assert!(
-        outputs.iter().any(|(name, text)| name == "audit.db" && !text.is_empty()),
+        outputs
+            .iter()
+            .any(|(name, text)| name == "audit.db" && !text.is_empty()),
         "the audit log was searched"
     );
-    outputs.extend(replies.into_iter().enumerate().map(|(number, text)| (format!("answer {number}"), text)));
+    outputs.extend(
+        replies
+            .into_iter()
+            .enumerate()
+            .map(|(number, text)| (format!("answer {number}"), text)),
+    );
     for (source, text) in &outputs {
         for secret in &secrets {
-            assert!(!text.contains(secret.as_str()), "{source} contains {secret}");
+            assert!(
+                !text.contains(secret.as_str()),
+                "{source} contains {secret}"
+            );
         }
     }
     // No core dumps.
     let limits = read(format!("{process}/limits"));
-    let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap_or_default();
-    assert_eq!(core.split_whitespace().skip(4).take(2).collect::<Vec<_>>(), ["0", "0"], "{limits}");
+    let core = limits
+        .lines()
+        .find(|line| line.starts_with("Max core file size"))
+        .unwrap_or_default();
+    assert_eq!(
+        core.split_whitespace().skip(4).take(2).collect::<Vec<_>>(),
+        ["0", "0"],
+        "{limits}"
+    );
 
     fixture.console.restart().await;
     let bob = fixture.console.sign_in("bob").await;
     eventually("no action is open", TIMEOUT, async || {
-        let open: Value = bob.get_json("/audit?each=action&outcome=open&limit=100").await;
+        let open: Value = bob
+            .get_json("/audit?each=action&outcome=open&limit=100")
+            .await;
         let entries = open["items"].as_array().unwrap().clone();
-        if entries.is_empty() { Ok(()) } else { Err(entries) }
+        if entries.is_empty() {
+            Ok(())
+        } else {
+            Err(entries)
+        }
     })
     .await;
 }
@@ -114,17 +179,42 @@ async fn restart_keeps_sign_in_throttle() {
     let mut console = start_without_zookeeper("").await;
     // Five attempts are free, then the delays are 5, 10 and 20 seconds. The last one outlasts the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
-        assert_eq!(console.try_sign_in("ann", "wrong").await.unwrap_err().status, 401);
+        assert_eq!(
+            console
+                .try_sign_in("ann", "wrong")
+                .await
+                .unwrap_err()
+                .status,
+            401
+        );
         tokio::time::sleep(Duration::from_secs(pause)).await;
     }
-    assert_eq!(console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
+    assert_eq!(
+        console
+            .try_sign_in("ann", PASSWORD)
+            .await
+            .unwrap_err()
+            .status,
+        429
+    );
     let file = console.data_dir().join("throttle.json");
     eventually("the throttle is saved", TIMEOUT, async || {
         let saved = std::fs::read_to_string(&file).unwrap_or_default();
-        if saved.contains("[\"ann\",7,") { Ok(()) } else { Err(saved) }
+        if saved.contains("[\"ann\",7,") {
+            Ok(())
+        } else {
+            Err(saved)
+        }
     })
     .await;
     console.restart().await;
-    assert_eq!(console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
+    assert_eq!(
+        console
+            .try_sign_in("ann", PASSWORD)
+            .await
+            .unwrap_err()
+            .status,
+        429
+    );
     console.sign_in("bob").await;
 }

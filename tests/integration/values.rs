@@ -7,7 +7,9 @@ use zooscope_protocol::EventKind;
 use zooscope_protocol::api::{JournalPage, ZnodeValue};
 
 async fn earlier_values(console: &Console, path: &str) -> Vec<ZnodeValue> {
-    console.get_json(&format!("/clusters/test/node/values?path={path}")).await
+    console
+        .get_json(&format!("/clusters/test/node/values?path={path}"))
+        .await
 }
 
 #[tokio::test]
@@ -18,19 +20,29 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
     zookeeper::put(&client, "/config", b"zero").await;
     console.wait_for_version("/config", 0).await;
     for data in [b"one".as_slice(), &long, b"three"] {
-        let version = client.set_data("/config", data, None).await.unwrap().version;
+        let version = client
+            .set_data("/config", data, None)
+            .await
+            .unwrap()
+            .version;
         console.wait_for_version("/config", version).await;
     }
     let values = earlier_values(console, "/config").await;
     let expected = [(2, false, 4_096), (1, true, 3), (0, true, 4)];
-    let shown = values.iter().map(|value| (value.version, value.complete, value.data.0.len()));
+    let shown = values
+        .iter()
+        .map(|value| (value.version, value.complete, value.data.0.len()));
     assert_eq!(shown.collect::<Vec<_>>(), expected, "the newest first");
     assert_eq!(values[1].data.0, b"one");
 
     client.delete("/config", None).await.unwrap();
     eventually("the last value is kept", TIMEOUT, async || {
         let values = earlier_values(console, "/config").await;
-        if values.len() == 4 && values[0].data.0 == b"three" { Ok(()) } else { Err(values) }
+        if values.len() == 4 && values[0].data.0 == b"three" {
+            Ok(())
+        } else {
+            Err(values)
+        }
     })
     .await;
     zookeeper::put(&client, "/config", b"new").await;
@@ -46,7 +58,10 @@ async fn event_identifies_its_change_among_the_values() {
     zookeeper::put(&client, "/busy", b"0").await;
     console.wait_for_version("/busy", 0).await;
     for version in 1..=CHANGES {
-        client.set_data("/busy", version.to_string().as_bytes(), None).await.unwrap();
+        client
+            .set_data("/busy", version.to_string().as_bytes(), None)
+            .await
+            .unwrap();
         // The console misses some versions, and sees others.
         if version % 10 == 0 {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -55,17 +70,31 @@ async fn event_identifies_its_change_among_the_values() {
     console.wait_for_version("/busy", CHANGES).await;
     let current = console.node("/busy").await.unwrap().stat;
     let earlier = earlier_values(console, "/busy").await;
-    let earlier = earlier.iter().rev().map(|value| (value.mzxid, value.version));
+    let earlier = earlier
+        .iter()
+        .rev()
+        .map(|value| (value.mzxid, value.version));
     let versions: Vec<_> = earlier.chain([(current.mzxid, current.version)]).collect();
     assert!(versions.len() > 3, "{versions:?}");
-    let page: JournalPage = console.get_json("/clusters/test/events?path=/busy&limit=1000").await;
-    let changes = page.events.iter().filter(|event| event.kind == EventKind::DataChanged);
+    let page: JournalPage = console
+        .get_json("/clusters/test/events?path=/busy&limit=1000")
+        .await;
+    let changes = page
+        .events
+        .iter()
+        .filter(|event| event.kind == EventKind::DataChanged);
     let changes: Vec<_> = changes.zip(1..).collect();
     assert_eq!(changes.len(), CHANGES as usize);
     for (event, version) in changes {
         let previous = event.previous_zxid.unwrap();
-        let after = versions.iter().position(|(mzxid, _)| *mzxid > previous).unwrap();
+        let after = versions
+            .iter()
+            .position(|(mzxid, _)| *mzxid > previous)
+            .unwrap();
         let change = (versions[after - 1].1, versions[after].1);
-        assert!(change.0 < version && version <= change.1, "the change to {version} is not in {change:?}");
+        assert!(
+            change.0 < version && version <= change.1,
+            "the change to {version} is not in {change:?}"
+        );
     }
 }

@@ -24,7 +24,9 @@ const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
 
 /// Searches for hidden paths and masked data, also in base64.
 fn find_leak(text: &str) -> Option<&'static str> {
-    ["hidden", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"].into_iter().find(|word| text.contains(word))
+    ["hidden", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]
+        .into_iter()
+        .find(|word| text.contains(word))
 }
 
 #[tokio::test]
@@ -33,17 +35,26 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let client = fixture.client().await;
-    for (name, path) in [("canary-1", "/hidden/lock"), ("canary-2", "/masked/lock"), ("plain", "/open/lock")]
-    {
-        kazoo.create_client(name, "Lock", path, json!({"identifier": name})).await;
+    for (name, path) in [
+        ("canary-1", "/hidden/lock"),
+        ("canary-2", "/masked/lock"),
+        ("plain", "/open/lock"),
+    ] {
+        kazoo
+            .create_client(name, "Lock", path, json!({"identifier": name}))
+            .await;
         kazoo.hold(name).await;
         let waiter = format!("{name}-waiter");
-        kazoo.create_client(&waiter, "Lock", path, json!({"identifier": waiter})).await;
+        kazoo
+            .create_client(&waiter, "Lock", path, json!({"identifier": waiter}))
+            .await;
         kazoo.start_acquiring(&waiter).await;
     }
-    for (name, path) in
-        [("canary-1", "/hidden/queue"), ("canary-2", "/masked/queue"), ("plain", "/open/queue")]
-    {
+    for (name, path) in [
+        ("canary-1", "/hidden/queue"),
+        ("canary-2", "/masked/queue"),
+        ("plain", "/open/queue"),
+    ] {
         let queue = format!("{name}-queue");
         kazoo.create(name, &queue, "Queue", path, json!({})).await;
         kazoo.put(&queue, name).await;
@@ -54,8 +65,14 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         let locks: Value = bob.get_json("/clusters/test/locks").await;
         let queues: Value = bob.get_json("/clusters/test/queues").await;
         let findings = bob.get("/clusters/test/findings").await.text;
-        let found = ["/hidden/lock", "/masked/lock"].iter().all(|path| findings.contains(path));
-        let blocked = locks["items"].as_array().unwrap().iter().all(|lock| lock["blocked"] == 1);
+        let found = ["/hidden/lock", "/masked/lock"]
+            .iter()
+            .all(|path| findings.contains(path));
+        let blocked = locks["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|lock| lock["blocked"] == 1);
         if locks["total"] == 3 && queues["total"] == 3 && found && blocked {
             Ok(())
         } else {
@@ -96,12 +113,26 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         assert_eq!(find_leak(&reply.text), None, "{url}: {}", reply.text);
         leaks_to_admin += usize::from(find_leak(&bob.get(url).await.text).is_some());
     }
-    assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
+    assert!(
+        leaks_to_admin >= 8,
+        "administrators see it: {leaks_to_admin}"
+    );
     // The session is visible, but not its hidden znodes.
-    let session = kazoo.report().await.get("canary-1").unwrap().session.clone();
+    let session = kazoo
+        .report()
+        .await
+        .get("canary-1")
+        .unwrap()
+        .session
+        .clone();
     let url = format!("/clusters/test/sessions/at?session={session}");
     let response = vic.get(&url).await;
-    assert_eq!((response.status, find_leak(&response.text)), (200, None), "{}", response.text);
+    assert_eq!(
+        (response.status, find_leak(&response.text)),
+        (200, None),
+        "{}",
+        response.text
+    );
     assert!(find_leak(&bob.get(&url).await.text).is_some());
     for url in [
         "/clusters/test/node?path=/hidden",
@@ -114,19 +145,32 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/clusters/test/queues/items?path=/hidden/queue",
     ] {
         // The replies are the same as for a path that doesn't exist.
-        let (hidden, nowhere) = (vic.get(url).await, vic.get(&url.replace("hidden", "nowhere")).await);
+        let (hidden, nowhere) = (
+            vic.get(url).await,
+            vic.get(&url.replace("hidden", "nowhere")).await,
+        );
         assert_eq!(hidden.status, 404, "{url}");
-        assert_eq!(hidden.text.replace("hidden", "nowhere"), nowhere.text, "{url}");
+        assert_eq!(
+            hidden.text.replace("hidden", "nowhere"),
+            nowhere.text,
+            "{url}"
+        );
     }
-    let count = async |user: &ApiClient, url: &str| user.get_json::<Value>(url).await["total"].clone();
+    let count =
+        async |user: &ApiClient, url: &str| user.get_json::<Value>(url).await["total"].clone();
     assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
     assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
     // Masked data cannot be searched.
     let search = "/clusters/test/locks?q=canary";
-    assert_eq!((count(&bob, search).await, count(&vic, search).await), (json!(2), json!(0)));
+    assert_eq!(
+        (count(&bob, search).await, count(&vic, search).await),
+        (json!(2), json!(0))
+    );
     let children = "/clusters/test/children?path=/";
-    let (all, visible_count) =
-        (count(&bob, children).await.as_u64().unwrap(), count(&vic, children).await.as_u64().unwrap());
+    let (all, visible_count) = (
+        count(&bob, children).await.as_u64().unwrap(),
+        count(&vic, children).await.as_u64().unwrap(),
+    );
     assert_eq!(all, visible_count + 1);
     let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
     assert_eq!(
@@ -135,33 +179,74 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "it is marked as unreadable"
     );
     for url in ["node/data", "node/values"] {
-        let reply = vic.get(&format!("/clusters/test/{url}?path=/masked/data")).await;
+        let reply = vic
+            .get(&format!("/clusters/test/{url}?path=/masked/data"))
+            .await;
         assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{url}");
     }
 
     let path = |path: &str| ZnodePath::parse(path).unwrap();
     let views = [
         View::Overview,
-        View::Locks { query: String::new(), sort: LockSort::Path, limit: 100 },
-        View::Lock { path: path("/masked/lock") },
-        View::Lock { path: path("/hidden/lock") },
-        View::Queues { query: String::new(), sort: QueueSort::Path, limit: 100 },
-        View::Queue { path: path("/masked/queue"), start: 0, limit: 100 },
-        View::Queue { path: path("/hidden/queue"), start: 0, limit: 100 },
+        View::Locks {
+            query: String::new(),
+            sort: LockSort::Path,
+            limit: 100,
+        },
+        View::Lock {
+            path: path("/masked/lock"),
+        },
+        View::Lock {
+            path: path("/hidden/lock"),
+        },
+        View::Queues {
+            query: String::new(),
+            sort: QueueSort::Path,
+            limit: 100,
+        },
+        View::Queue {
+            path: path("/masked/queue"),
+            start: 0,
+            limit: 100,
+        },
+        View::Queue {
+            path: path("/hidden/queue"),
+            start: 0,
+            limit: 100,
+        },
         View::Children(ChildRange::first(path("/"), 100)),
-        View::Children(ChildRange { values: true, ..ChildRange::first(path("/masked"), 100) }),
+        View::Children(ChildRange {
+            values: true,
+            ..ChildRange::first(path("/masked"), 100)
+        }),
         View::Children(ChildRange::first(path("/hidden"), 100)),
-        View::Sessions { query: String::new(), limit: 100 },
+        View::Sessions {
+            query: String::new(),
+            limit: 100,
+        },
         View::Waits,
-        View::Findings { code: None, limit: 100 },
-        View::Node { path: path("/masked/data") },
-        View::Node { path: path("/hidden/lock") },
-        View::Journal { path: None, limit: 1_000 },
+        View::Findings {
+            code: None,
+            limit: 100,
+        },
+        View::Node {
+            path: path("/masked/data"),
+        },
+        View::Node {
+            path: path("/hidden/lock"),
+        },
+        View::Journal {
+            path: None,
+            limit: 1_000,
+        },
     ];
     let (mut viewer, mut admin) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
     let mut leaks_to_admin = 0;
     for view in views {
-        let (viewer_id, admin_id) = (viewer.load(view.clone()).await, admin.load(view.clone()).await);
+        let (viewer_id, admin_id) = (
+            viewer.load(view.clone()).await,
+            admin.load(view.clone()).await,
+        );
         let text = |stream: &harness::stream::StreamClient, id| {
             serde_json::to_string(stream.content(id).unwrap()).unwrap()
         };
@@ -169,53 +254,101 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         assert_eq!(find_leak(&shown), None, "{view:?}: {shown}");
         leaks_to_admin += usize::from(find_leak(&text(&admin, admin_id)).is_some());
     }
-    assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
+    assert!(
+        leaks_to_admin >= 8,
+        "administrators see it: {leaks_to_admin}"
+    );
     // The order of sessions does not reveal hidden waits either.
-    let waiter = kazoo.report().await.get("canary-1-waiter").unwrap().session.clone();
-    let viewer_id = viewer.load(View::Sessions { query: String::new(), limit: 100 }).await;
+    let waiter = kazoo
+        .report()
+        .await
+        .get("canary-1-waiter")
+        .unwrap()
+        .session
+        .clone();
+    let viewer_id = viewer
+        .load(View::Sessions {
+            query: String::new(),
+            limit: 100,
+        })
+        .await;
     let Some(Content::Sessions(list)) = viewer.content(viewer_id) else {
         panic!("{:?}", viewer.content(viewer_id))
     };
-    let hidden =
-        list.rows.iter().find(|row| row.session.to_string() == waiter).expect("the session is listed");
+    let hidden = list
+        .rows
+        .iter()
+        .find(|row| row.session.to_string() == waiter)
+        .expect("the session is listed");
     assert_eq!(hidden.waits, []);
-    assert!(list.rows.is_sorted_by(|a, b| a.order(b).is_le()), "{:?}", list.rows);
+    assert!(
+        list.rows.is_sorted_by(|a, b| a.order(b).is_le()),
+        "{:?}",
+        list.rows
+    );
     // On the stream, too, hidden paths look like missing ones.
     let views_of = |path: ZnodePath| {
         [
             View::Lock { path: path.clone() },
-            View::Queue { path: path.clone(), start: 0, limit: 100 },
+            View::Queue {
+                path: path.clone(),
+                start: 0,
+                limit: 100,
+            },
             View::Children(ChildRange::first(path.clone(), 100)),
             View::Node { path },
         ]
     };
     for known in ["/hidden", "/hidden/lock", "/hidden/queue"] {
-        for (view, other) in views_of(path(known)).into_iter().zip(views_of(path("/nowhere"))) {
+        for (view, other) in views_of(path(known))
+            .into_iter()
+            .zip(views_of(path("/nowhere")))
+        {
             let (hidden, nowhere) = (viewer.load(view.clone()).await, viewer.load(other).await);
             assert_eq!(viewer.content(hidden), viewer.content(nowhere), "{view:?}");
         }
     }
     let query = "canary".to_owned();
-    let search = View::Locks { query, sort: LockSort::Path, limit: 100 };
+    let search = View::Locks {
+        query,
+        sort: LockSort::Path,
+        limit: 100,
+    };
     let id = viewer.subscribe(search).await;
     let is_empty = |content: &Content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty());
     viewer.wait_for(id, "there are no results", is_empty).await;
 
     zookeeper::put(&client, "/hidden/later", b"canary").await;
     zookeeper::put(&client, "/open/later", b"plain").await;
-    let id = viewer.subscribe(View::Children(ChildRange::first(path("/open"), 100))).await;
+    let id = viewer
+        .subscribe(View::Children(ChildRange::first(path("/open"), 100)))
+        .await;
     viewer
         .wait_for(id, "the visible znode is shown", |content| {
             serde_json::to_string(content).unwrap().contains("later")
         })
         .await;
     let events = vic.get("/clusters/test/events").await;
-    assert!(events.text.contains("/open/later") && find_leak(&events.text).is_none(), "{}", events.text);
+    assert!(
+        events.text.contains("/open/later") && find_leak(&events.text).is_none(),
+        "{}",
+        events.text
+    );
 
     let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
     let ann = console.sign_in("ann").await;
-    assert_ne!(ann.post("/clusters/test/plans", &target).await.status, 403, "operators see the lock");
-    assert_eq!(vic.post("/clusters/test/plans", &target).await.problem().code, RefusalCode::Forbidden);
+    assert_ne!(
+        ann.post("/clusters/test/plans", &target).await.status,
+        403,
+        "operators see the lock"
+    );
+    assert_eq!(
+        vic.post("/clusters/test/plans", &target)
+            .await
+            .problem()
+            .code,
+        RefusalCode::Forbidden
+    );
 }
 
 #[tokio::test]
@@ -224,12 +357,18 @@ async fn plan_hides_masked_data() {
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     for name in ["canary-1", "canary-2"] {
-        kazoo.create_client(name, "Lock", "/masked/lock", json!({"identifier": name})).await;
+        kazoo
+            .create_client(name, "Lock", "/masked/lock", json!({"identifier": name}))
+            .await;
     }
     kazoo.hold("canary-1").await;
     kazoo.start_acquiring("canary-2").await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
-    let lock = bob.wait_for_lock("/masked/lock", |lock| lock.held_by == 1 && lock.blocked == 1).await;
+    let lock = bob
+        .wait_for_lock("/masked/lock", |lock| {
+            lock.held_by == 1 && lock.blocked == 1
+        })
+        .await;
     let release = release_action(&lock.holders[0]);
     let text = async |user: &ApiClient| {
         let reply = user.post("/clusters/test/plans", &release).await;
@@ -237,7 +376,10 @@ async fn plan_hides_masked_data() {
         reply.text
     };
     let (operator_plan, admin_plan) = (text(&ann).await, text(&bob).await);
-    assert!(find_leak(&admin_plan).is_some(), "administrators see the data: {admin_plan}");
+    assert!(
+        find_leak(&admin_plan).is_some(),
+        "administrators see the data: {admin_plan}"
+    );
     assert_eq!(find_leak(&operator_plan), None, "{operator_plan}");
     // The plan is the same, and she may execute it.
     let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
@@ -245,7 +387,11 @@ async fn plan_hides_masked_data() {
     let plan: Plan = serde_json::from_str(&operator_plan).unwrap();
     let reply = ann.post_confirmation(&plan, "masked").await;
     assert_eq!(reply.status, 200, "{}", reply.text);
-    assert_eq!(find_leak(&ann.get("/audit").await.text), None, "her audit entries are redacted too");
+    assert_eq!(
+        find_leak(&ann.get("/audit").await.text),
+        None,
+        "her audit entries are redacted too"
+    );
 }
 
 #[tokio::test]
@@ -269,10 +415,15 @@ async fn refusals_do_not_name_hidden_znodes() {
         zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
     }
     let refused = eventually("the new children are mirrored", TIMEOUT, async || {
-        bob.plan(&release).await.map_or_else(Ok, |plan| Err(plan.digest))
+        bob.plan(&release)
+            .await
+            .map_or_else(Ok, |plan| Err(plan.digest))
     })
     .await;
-    assert!(refused.detail.contains("-canary"), "administrators see the name: {refused:?}");
+    assert!(
+        refused.detail.contains("-canary"),
+        "administrators see the name: {refused:?}"
+    );
     let executed = ann.post_confirmation(&plan, "refused").await;
     assert_eq!(
         (executed.problem().code, find_leak(&executed.text)),
@@ -281,8 +432,16 @@ async fn refusals_do_not_name_hidden_znodes() {
         executed.text
     );
     // This refusal quotes the path of the first lock.
-    let evict = Action::Evict(SessionTarget { session: holder.session.unwrap() });
-    assert!(bob.plan(&evict).await.unwrap_err().detail.contains("/hidden/lock"));
+    let evict = Action::Evict(SessionTarget {
+        session: holder.session.unwrap(),
+    });
+    assert!(
+        bob.plan(&evict)
+            .await
+            .unwrap_err()
+            .detail
+            .contains("/hidden/lock")
+    );
     let refused = ann.plan(&evict).await.unwrap_err();
     assert_eq!(find_leak(&refused.detail), None, "{refused:?}");
 }
@@ -295,9 +454,11 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
                  [[recipe]]\nname = 'teams'\npath = '/hidden/*'\nkind = 'group'\nmembers = '.*'\n";
     let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
-    for (path, data) in
-        [("/hidden/team/member", "canary"), ("/masked/team/member", "canary"), ("/open/team/member", "plain")]
-    {
+    for (path, data) in [
+        ("/hidden/team/member", "canary"),
+        ("/masked/team/member", "canary"),
+        ("/open/team/member", "plain"),
+    ] {
         zookeeper::put(&client, path, data.as_bytes()).await;
     }
     create_items(&client, "/open/queue", "item", 4).await;
@@ -313,8 +474,13 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     eventually("everything is mirrored", TIMEOUT, async || {
         let trial = attempt(&bob).await;
         let queue = bob.get("/clusters/test/queues/at?path=/open/queue").await;
-        let is_complete = trial.json::<Value>()["recognised"] == 3 && queue.text.contains("\"depth\":4");
-        if is_complete && trial.text.contains("canary") { Ok(()) } else { Err((trial.text, queue.text)) }
+        let is_complete =
+            trial.json::<Value>()["recognised"] == 3 && queue.text.contains("\"depth\":4");
+        if is_complete && trial.text.contains("canary") {
+            Ok(())
+        } else {
+            Err((trial.text, queue.text))
+        }
     })
     .await;
     let trial = attempt(&ann).await;
@@ -326,14 +492,24 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     assert!(!recipes.contains("/hidden/*"), "{recipes}");
 
     let get_permissions = async |user: &ApiClient, path: &str| {
-        user.get(&format!("/clusters/test/may?path={path}/team")).await.text.replace(path, "")
+        user.get(&format!("/clusters/test/may?path={path}/team"))
+            .await
+            .text
+            .replace(path, "")
     };
-    assert_eq!(get_permissions(&vic, "/hidden").await, get_permissions(&vic, "/nowhere").await);
+    assert_eq!(
+        get_permissions(&vic, "/hidden").await,
+        get_permissions(&vic, "/nowhere").await
+    );
     let permissions = get_permissions(&ann, "/hidden").await;
     assert!(!permissions.contains("the rule for"), "{permissions}");
 
     let mut after = String::new();
-    for expected in ["entry-100-0000000000", "entry-100-0000000002", "entry-100-0000000003"] {
+    for expected in [
+        "entry-100-0000000000",
+        "entry-100-0000000002",
+        "entry-100-0000000003",
+    ] {
         let url = format!("/clusters/test/queues/items?path=/open/queue&limit=1{after}");
         let page: Value = ann.get_json(&url).await;
         assert_eq!(page["items"][0]["name"], expected, "{page}");
@@ -354,11 +530,17 @@ async fn dead_letters_are_protected_like_their_queue() {
     let mut letters = Vec::new();
     for queue in ["/jobs/masked", "/jobs/hidden"] {
         create_items(&client, queue, "canary", 2).await;
-        ann.execute_action(&dead_letter_action(&ann.wait_for_items(queue, 2).await[0])).await;
+        ann.execute_action(&dead_letter_action(&ann.wait_for_items(queue, 2).await[0]))
+            .await;
         letters.extend(ann.wait_for_items(&format!("{queue}-dead-letter"), 1).await);
     }
-    let [masked, hidden] = letters.as_slice() else { panic!("{letters:?}") };
-    assert!(String::from_utf8_lossy(&masked.preview.0).contains("canary"), "operators see the data");
+    let [masked, hidden] = letters.as_slice() else {
+        panic!("{letters:?}")
+    };
+    assert!(
+        String::from_utf8_lossy(&masked.preview.0).contains("canary"),
+        "operators see the data"
+    );
     for url in [
         "/clusters/test/queues",
         "/clusters/test/queues/items?path=/jobs/masked-dead-letter",
@@ -369,9 +551,19 @@ async fn dead_letters_are_protected_like_their_queue() {
         &format!("/clusters/test/node?path={}/origin", masked.path),
     ] {
         let reply = vic.get(url).await;
-        assert_eq!((reply.status, find_leak(&reply.text)), (200, None), "{url}: {}", reply.text);
+        assert_eq!(
+            (reply.status, find_leak(&reply.text)),
+            (200, None),
+            "{url}: {}",
+            reply.text
+        );
     }
-    assert_eq!(vic.get(&format!("/clusters/test/node?path={}", hidden.path)).await.status, 404);
+    assert_eq!(
+        vic.get(&format!("/clusters/test/node?path={}", hidden.path))
+            .await
+            .status,
+        404
+    );
 
     // The target directory has no rule that protects the data.
     create_items(&client, "/jobs/elsewhere", "canary", 1).await;
@@ -400,7 +592,12 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let fixture = start_with_users(ACTION_RULES).await;
     let console = &fixture.console;
     let client = fixture.client().await;
-    for queue in ["/hidden/queue", "/part/queue", "/hidden/other", "/later/queue"] {
+    for queue in [
+        "/hidden/queue",
+        "/part/queue",
+        "/hidden/other",
+        "/later/queue",
+    ] {
         create_items(&client, queue, "item", 3).await;
     }
     let [ann, bob, eve] = console.sign_in_each(["ann", "bob", "eve"]).await;
@@ -408,10 +605,16 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     bob.wait_for_items("/hidden/queue", 3).await;
     bob.wait_for_items("/part/queue", 3).await;
 
-    let (hidden, part) = (requeue_all(&bob, "/hidden/queue").await, requeue_all(&bob, "/part/queue").await);
+    let (hidden, part) = (
+        requeue_all(&bob, "/hidden/queue").await,
+        requeue_all(&bob, "/part/queue").await,
+    );
     let bulks = async |user: &ApiClient| {
         let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
-        bulks.into_iter().map(|bulk| bulk.subject.to_string()).collect::<Vec<_>>()
+        bulks
+            .into_iter()
+            .map(|bulk| bulk.subject.to_string())
+            .collect::<Vec<_>>()
     };
     assert_eq!(bulks(&ann).await, ["/part/queue"]);
     assert_eq!(bulks(&bob).await.len(), 2);
@@ -428,23 +631,47 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         "{visible}"
     );
 
-    let plan = bob.plan(&Action::Delete(Target::from(&other[0]))).await.unwrap();
+    let plan = bob
+        .plan(&Action::Delete(Target::from(&other[0])))
+        .await
+        .unwrap();
     let reply = bob.post_confirmation(&plan, "ask").await;
     let id = reply.json::<ApprovalRequired>().approval.id;
-    assert_eq!(bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(), 1);
+    assert_eq!(
+        bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(),
+        1
+    );
     assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
     let decision = json!({"digest": plan.digest, "reason": "seen"});
     for verb in ["approve", "reject"] {
-        let reply = eve.post(&format!("/approvals/{id}/{verb}"), &decision).await;
-        assert_eq!(reply.problem().code, RefusalCode::NoApproval, "{verb}: {}", reply.text);
+        let reply = eve
+            .post(&format!("/approvals/{id}/{verb}"), &decision)
+            .await;
+        assert_eq!(
+            reply.problem().code,
+            RefusalCode::NoApproval,
+            "{verb}: {}",
+            reply.text
+        );
     }
 
     // A dead letter does not reveal its hidden queue.
     let later = bob.wait_for_items("/later/queue", 3).await;
     bob.execute_action(&dead_letter_action(&later[1])).await;
-    console.add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n").await;
-    let letter = bob.wait_for_items("/aside", 1).await.remove(0).dead_letter_origin.unwrap();
-    assert_eq!(letter.queue.as_str(), "/later/queue", "administrators see the origin");
+    console
+        .add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n")
+        .await;
+    let letter = bob
+        .wait_for_items("/aside", 1)
+        .await
+        .remove(0)
+        .dead_letter_origin
+        .unwrap();
+    assert_eq!(
+        letter.queue.as_str(),
+        "/later/queue",
+        "administrators see the origin"
+    );
     let visible = ann.wait_for_items("/aside", 1).await;
     assert_eq!(visible[0].dead_letter_origin, None, "{visible:?}");
 }
@@ -461,24 +688,42 @@ async fn own_actions_are_redacted_by_later_rules() {
     let mut ids = Vec::new();
     for queue in ["/open/queue", "/open/masked"] {
         let item = ann.wait_for_items(queue, 2).await.remove(0);
-        ids.push(ann.execute_action(&Action::Delete(Target::from(&item))).await.1.audit_id);
+        ids.push(
+            ann.execute_action(&Action::Delete(Target::from(&item)))
+                .await
+                .1
+                .audit_id,
+        );
     }
     let read = async |id: &str| ann.get_json::<AuditAction>(&format!("/audit/{id}")).await;
     for id in &ids {
         let snapshot = &read(id).await.snapshots[0];
-        assert!(snapshot.data.0.starts_with(b"canary") && !snapshot.masked, "{snapshot:?}");
+        assert!(
+            snapshot.data.0.starts_with(b"canary") && !snapshot.masked,
+            "{snapshot:?}"
+        );
     }
     let rules = "[[policy]]\npath = '/open/queue/**'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/open/masked/**'\nunless = 'admin'\n";
     console.add_rules(rules).await;
     let (hidden, masked) = (read(&ids[0]).await, read(&ids[1]).await);
     assert_eq!(hidden.snapshots, [], "the znode is hidden now");
-    assert!(masked.snapshots[0].masked && masked.snapshots[0].data.0.is_empty(), "{masked:?}");
+    assert!(
+        masked.snapshots[0].masked && masked.snapshots[0].data.0.is_empty(),
+        "{masked:?}"
+    );
     let lines = ann.get_json::<Value>("/audit?limit=100").await["items"].clone();
     for line in hidden.lines.iter().chain(&masked.lines) {
         assert_eq!(line.plan, None, "plans contain the names of contenders");
     }
-    assert!(lines.as_array().unwrap().iter().all(|line| line["plan"].is_null()), "{lines}");
+    assert!(
+        lines
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|line| line["plan"].is_null()),
+        "{lines}"
+    );
 }
 
 #[tokio::test]
@@ -487,8 +732,18 @@ async fn only_admins_see_password_hashes_in_acls() {
     let client = fixture.client().await;
     // The hash allows an offline search for the password.
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
-    let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
-    client.create("/acl", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
+    let acls = [
+        Acl::new(Permission::ALL, AuthId::anyone()),
+        Acl::new(Permission::READ, app),
+    ];
+    client
+        .create(
+            "/acl",
+            b"x",
+            &CreateMode::Persistent.with_acls(Acls::new(&acls)),
+        )
+        .await
+        .unwrap();
     let url = format!("/clusters/{CLUSTER}/node?path=/acl");
     for (name, sees_hash) in [("vic", false), ("ann", false), ("bob", true)] {
         let user = fixture.console.sign_in(name).await;

@@ -16,15 +16,24 @@ use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, Znode
 const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 fn set_data(target: &Target, data: &[u8]) -> Action {
-    Action::SetData(SetData { target: target.clone(), data: Bytes(data.to_vec()) })
+    Action::SetData(SetData {
+        target: target.clone(),
+        data: Bytes(data.to_vec()),
+    })
 }
 
 pub(crate) fn create(path: &str, mode: CreateMode) -> Action {
-    Action::Create(Create { path: ZnodePath::parse(path).unwrap(), data: Bytes(b"new".to_vec()), mode })
+    Action::Create(Create {
+        path: ZnodePath::parse(path).unwrap(),
+        data: Bytes(b"new".to_vec()),
+        mode,
+    })
 }
 
 fn restore(executed: &ExecutionResult) -> Action {
-    Action::Restore(Restore { audit_id: executed.audit_id.clone() })
+    Action::Restore(Restore {
+        audit_id: executed.audit_id.clone(),
+    })
 }
 
 /// Executes a plan. Another client makes a change right before the transaction.
@@ -39,7 +48,9 @@ async fn execute_with_concurrent_change(
         change.await;
         console.disarm_failpoint();
     };
-    tokio::join!(console.execute_plan(plan, "late"), change).0.unwrap()
+    tokio::join!(console.execute_plan(plan, "late"), change)
+        .0
+        .unwrap()
 }
 
 /// Waits until the mirror shows a subtree of this size.
@@ -78,7 +89,11 @@ async fn second_editor_never_overwrites_the_first() {
     let (_, undone) = admin.execute_action(&restore(&executed)).await;
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"old");
     admin.execute_action(&restore(&undone)).await;
-    assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first", "an undo can be undone");
+    assert_eq!(
+        client.get_data("/app/config").await.unwrap().0,
+        b"first",
+        "an undo can be undone"
+    );
     let again = admin.plan(&restore(&executed)).await.unwrap_err();
     assert_eq!(again.code, RefusalCode::NothingKept);
 }
@@ -90,10 +105,16 @@ async fn lost_update_is_not_reported_as_success() {
     zookeeper::put(&client, "/app/config", b"old").await;
     let target = console.wait_for_target("/app/config").await;
     let plan = console.plan(&set_data(&target, b"ours")).await.unwrap();
-    let executed =
-        execute_with_concurrent_change(console, &plan, zookeeper::put(&client, "/app/config", b"theirs"))
-            .await;
-    assert_eq!((executed.outcome, executed.refusal.unwrap().code), (Outcome::Refused, RefusalCode::Changed));
+    let executed = execute_with_concurrent_change(
+        console,
+        &plan,
+        zookeeper::put(&client, "/app/config", b"theirs"),
+    )
+    .await;
+    assert_eq!(
+        (executed.outcome, executed.refusal.unwrap().code),
+        (Outcome::Refused, RefusalCode::Changed)
+    );
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"theirs");
 }
 
@@ -103,21 +124,42 @@ async fn large_data_is_replaced_and_restored() {
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
     let target = console.wait_for_target("/app/blob").await;
-    let same = console.plan(&set_data(&target, &vec![1; 900_000])).await.unwrap();
-    let refused = console.execute_plan(&same, "same").await.unwrap().refusal.unwrap();
-    assert_eq!(refused.code, RefusalCode::SameData, "the mirror has only the beginning");
+    let same = console
+        .plan(&set_data(&target, &vec![1; 900_000]))
+        .await
+        .unwrap();
+    let refused = console
+        .execute_plan(&same, "same")
+        .await
+        .unwrap()
+        .refusal
+        .unwrap();
+    assert_eq!(
+        refused.code,
+        RefusalCode::SameData,
+        "the mirror has only the beginning"
+    );
     let data = vec![2; SetData::MAX_DATA];
     let (_, executed) = console.execute_action(&set_data(&target, &data)).await;
     assert_eq!(client.get_data("/app/blob").await.unwrap().0, data);
-    assert!(console.get("/audit?limit=10").await.text.len() < 50_000, "the log shows only the first bytes");
+    assert!(
+        console.get("/audit?limit=10").await.text.len() < 50_000,
+        "the log shows only the first bytes"
+    );
     console.execute_action(&restore(&executed)).await;
-    assert_eq!(client.get_data("/app/blob").await.unwrap().0, vec![1; 900_000]);
+    assert_eq!(
+        client.get_data("/app/blob").await.unwrap().0,
+        vec![1; 900_000]
+    );
 }
 
 #[tokio::test]
 async fn znode_is_created_with_parents_and_their_acl() {
     let extra = vec!["extendedTypesEnabled=true".to_owned()];
-    let options = Options { extra, ..zookeeper::options() };
+    let options = Options {
+        extra,
+        ..zookeeper::options()
+    };
     let fixture = Fixture::start_with(options, "").await;
     let (console, client) = (&fixture.console, fixture.client().await);
     client.mkdir("/app/a", &PERSISTENT).await.unwrap();
@@ -128,16 +170,25 @@ async fn znode_is_created_with_parents_and_their_acl() {
     client.set_acl("/app/a", &acl, None).await.unwrap();
     console.wait_for_znode("/app/a").await;
     for path in ["/app/a/b", "/app/a/missing/parent/c"] {
-        let (_, executed) = console.execute_action(&create(path, CreateMode::Persistent)).await;
+        let (_, executed) = console
+            .execute_action(&create(path, CreateMode::Persistent))
+            .await;
         assert_eq!(executed.created.unwrap().as_str(), path);
         assert_eq!(client.get_data(path).await.unwrap().0, b"new");
         assert_eq!(client.get_acl(path).await.unwrap().0, acl);
     }
-    assert_eq!(refusal_code(console, &create("/app/a/b", CreateMode::Persistent)).await, RefusalCode::Exists);
-    let (_, executed) = console.execute_action(&create("/app/job-", CreateMode::Sequential)).await;
+    assert_eq!(
+        refusal_code(console, &create("/app/a/b", CreateMode::Persistent)).await,
+        RefusalCode::Exists
+    );
+    let (_, executed) = console
+        .execute_action(&create("/app/job-", CreateMode::Sequential))
+        .await;
     assert_eq!(executed.created.unwrap().as_str(), "/app/job-0000000001");
-    for (path, mode) in [("/app/container", CreateMode::Container), ("/app/ttl", CreateMode::Ttl(3_600_000))]
-    {
+    for (path, mode) in [
+        ("/app/container", CreateMode::Container),
+        ("/app/ttl", CreateMode::Ttl(3_600_000)),
+    ] {
         console.execute_action(&create(path, mode)).await;
         assert_eq!(client.get_data(path).await.unwrap().0, b"new");
     }
@@ -150,23 +201,51 @@ async fn subtree_is_deleted_only_as_reviewed() {
     for path in ["/app/tree/a/1", "/app/tree/a/2", "/app/tree/b"] {
         zookeeper::put(&client, path, path.as_bytes()).await;
     }
-    client.create("/app/tree/session", b"", &EPHEMERAL).await.unwrap();
+    client
+        .create("/app/tree/session", b"", &EPHEMERAL)
+        .await
+        .unwrap();
     let before = read_tree(&client, "/app/tree").await;
     let target = wait_for_tree(console, "/app/tree", before.len()).await;
-    assert_eq!(refusal_code(console, &Action::Delete(target.clone())).await, RefusalCode::NotEmpty);
-    let ttl = console.plan(&create("/app/ttl", CreateMode::Ttl(1_000))).await.unwrap();
-    let refused = console.execute_plan(&ttl, "ttl").await.unwrap().refusal.unwrap();
-    assert!(refused.detail.contains("extendedTypesEnabled"), "{refused:?}");
+    assert_eq!(
+        refusal_code(console, &Action::Delete(target.clone())).await,
+        RefusalCode::NotEmpty
+    );
+    let ttl = console
+        .plan(&create("/app/ttl", CreateMode::Ttl(1_000)))
+        .await
+        .unwrap();
+    let refused = console
+        .execute_plan(&ttl, "ttl")
+        .await
+        .unwrap()
+        .refusal
+        .unwrap();
+    assert!(
+        refused.detail.contains("extendedTypesEnabled"),
+        "{refused:?}"
+    );
 
     let delete = Action::DeleteTree(target);
     let plan = console.plan(&delete).await.unwrap();
-    let unconfirmed = console.execute(&plan.digest, &confirmation("", "none")).await.unwrap_err();
+    let unconfirmed = console
+        .execute(&plan.digest, &confirmation("", "none"))
+        .await
+        .unwrap_err();
     assert_eq!(unconfirmed.code, RefusalCode::NotConfirmed);
-    let executed =
-        execute_with_concurrent_change(console, &plan, zookeeper::put(&client, "/app/tree/b/new", b"")).await;
+    let executed = execute_with_concurrent_change(
+        console,
+        &plan,
+        zookeeper::put(&client, "/app/tree/b/new", b""),
+    )
+    .await;
     assert_eq!(executed.refusal.unwrap().code, RefusalCode::NotEmpty);
     client.delete("/app/tree/b/new", None).await.unwrap();
-    assert_eq!(read_tree(&client, "/app/tree").await, before, "nothing was deleted");
+    assert_eq!(
+        read_tree(&client, "/app/tree").await,
+        before,
+        "nothing was deleted"
+    );
 
     wait_for_tree(console, "/app/tree", before.len()).await;
     let (_, executed) = console.execute_action(&delete).await;
@@ -182,10 +261,19 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
     let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     for directory in 0..25 {
-        client.mkdir(&format!("/app/large/{directory}"), &PERSISTENT).await.unwrap();
+        client
+            .mkdir(&format!("/app/large/{directory}"), &PERSISTENT)
+            .await
+            .unwrap();
         let mut writer = client.new_multi_writer();
         for number in 0..100 {
-            writer.add_create(&format!("/app/large/{directory}/{number}"), b"data", &PERSISTENT).unwrap();
+            writer
+                .add_create(
+                    &format!("/app/large/{directory}/{number}"),
+                    b"data",
+                    &PERSISTENT,
+                )
+                .unwrap();
         }
         writer.commit().await.unwrap();
     }
@@ -193,16 +281,29 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
     let tree = eventually("the whole subtree is mirrored", TIMEOUT, async || {
         let target = wait_for_tree(console, "/app/large", before.len()).await;
         let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
-        if plan.count as usize == before.len() { Ok(plan) } else { Err(plan.count) }
+        if plan.count as usize == before.len() {
+            Ok(plan)
+        } else {
+            Err(plan.count)
+        }
     })
     .await;
     assert_eq!(tree.batches, 3);
     // A client writes into the subtree after the plan.
     zookeeper::put(&client, "/app/large/7/new", b"").await;
     let ended = console.run_bulk(&tree, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.changed, ended.failed), (BulkState::Done, 2, 0), "{:?}", ended.because);
+    assert_eq!(
+        (ended.state, ended.changed, ended.failed),
+        (BulkState::Done, 2, 0),
+        "{:?}",
+        ended.because
+    );
     let left: Vec<_> = read_tree(&client, "/app/large").await.into_keys().collect();
-    assert_eq!(left, ["/app/large", "/app/large/7", "/app/large/7/new"], "with the parents of the new znode");
+    assert_eq!(
+        left,
+        ["/app/large", "/app/large/7", "/app/large/7/new"],
+        "with the parents of the new znode"
+    );
 
     restore_job(console, &tree.digest).await;
     client.delete("/app/large/7/new", None).await.unwrap();
@@ -218,27 +319,46 @@ async fn policy_decides_who_changes_znodes() {
     let fixture = Fixture::start_with_users("", rules, "").await;
     let client = fixture.client().await;
     let open = ["/open/config", "/open/secret", "/open/tree/hidden"];
-    for path in open.into_iter().chain(["/closed/config", "/kafka/brokers/ids", "/brokers/ids"]) {
+    for path in open
+        .into_iter()
+        .chain(["/closed/config", "/kafka/brokers/ids", "/brokers/ids"])
+    {
         zookeeper::put(&client, path, b"old").await;
     }
     for path in ["/kafka/brokers/ids/1", "/brokers/ids/1"] {
         client.create(path, b"{}", &EPHEMERAL).await.unwrap();
     }
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
-    let code =
-        async |user: &ApiClient, action: &Action| user.plan(action).await.err().map(|problem| problem.code);
+    let code = async |user: &ApiClient, action: &Action| {
+        user.plan(action).await.err().map(|problem| problem.code)
+    };
     let forbidden = Some(RefusalCode::Forbidden);
-    let (open, secret) =
-        (bob.wait_for_target("/open/config").await, bob.wait_for_target("/open/secret").await);
+    let (open, secret) = (
+        bob.wait_for_target("/open/config").await,
+        bob.wait_for_target("/open/secret").await,
+    );
     let closed = bob.wait_for_target("/closed/config").await;
     assert_eq!(code(&ann, &set_data(&open, b"new")).await, None);
-    assert_eq!(code(&ann, &set_data(&secret, b"new")).await, forbidden, "the operator cannot see the data");
+    assert_eq!(
+        code(&ann, &set_data(&secret, b"new")).await,
+        forbidden,
+        "the operator cannot see the data"
+    );
     assert_eq!(code(&ann, &set_data(&closed, b"new")).await, forbidden);
-    assert_eq!(code(&ann, &Action::DeleteTree(closed.clone())).await, forbidden);
-    assert_eq!(code(&ann, &create("/closed/x", CreateMode::Persistent)).await, forbidden);
+    assert_eq!(
+        code(&ann, &Action::DeleteTree(closed.clone())).await,
+        forbidden
+    );
+    assert_eq!(
+        code(&ann, &create("/closed/x", CreateMode::Persistent)).await,
+        forbidden
+    );
     assert_eq!(code(&bob, &set_data(&closed, b"new")).await, None);
     let tree = json!({"action": {"type": "delete"}, "select": {"tree": closed}});
-    assert_eq!(ann.plan_bulk(&tree).await.unwrap_err().code, RefusalCode::Forbidden);
+    assert_eq!(
+        ann.plan_bulk(&tree).await.unwrap_err().code,
+        RefusalCode::Forbidden
+    );
     let set_acls = |target: &Target| {
         let acl = json!([{"scheme": "world", "id": "anyone", "permissions": 31}]);
         let action = json!({"type": "set_acl", "acl_version": 0, "acl": acl});
@@ -246,11 +366,19 @@ async fn policy_decides_who_changes_znodes() {
     };
     assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().count, 1);
     bob.wait_for_target("/open/tree/hidden").await;
-    let hidden = ann.plan_bulk(&set_acls(&bob.wait_for_target("/open/tree").await)).await.unwrap_err();
-    assert_eq!(hidden.code, RefusalCode::Forbidden, "a znode below it is hidden");
+    let hidden = ann
+        .plan_bulk(&set_acls(&bob.wait_for_target("/open/tree").await))
+        .await
+        .unwrap_err();
+    assert_eq!(
+        hidden.code,
+        RefusalCode::Forbidden,
+        "a znode below it is hidden"
+    );
 
     // Znodes of other systems need a rule that names the action.
     let broker = Action::Delete(bob.wait_for_target("/kafka/brokers/ids/1").await);
     assert_eq!(code(&bob, &broker).await, Some(RefusalCode::NotAllowed));
-    bob.execute_action(&Action::Delete(bob.wait_for_target("/brokers/ids/1").await)).await;
+    bob.execute_action(&Action::Delete(bob.wait_for_target("/brokers/ids/1").await))
+        .await;
 }

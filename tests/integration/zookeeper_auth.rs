@@ -24,7 +24,9 @@ fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &P
     let identity = |table: &str, user: &str, password: &str| {
         let file = write_private_file(folder, user, password);
         let file = file.display();
-        format!("[cluster.{table}]\nscheme = '{scheme}'\nuser = '{user}'\npassword_file = '{file}'\n")
+        format!(
+            "[cluster.{table}]\nscheme = '{scheme}'\nuser = '{user}'\npassword_file = '{file}'\n"
+        )
     };
     format!(
         "[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{}{}",
@@ -39,13 +41,24 @@ fn tls_config(authority: &CertificateAuthority) -> String {
 
 async fn connect_as(connect: &str, user: &str, password: &str) -> Client {
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
-    connector.with_auth("digest", format!("{user}:{password}").as_bytes()).connect(connect).await.unwrap()
+    connector
+        .with_auth("digest", format!("{user}:{password}").as_bytes())
+        .connect(connect)
+        .await
+        .unwrap()
 }
 
 async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
     let client = connect_as(connect, user, password).await;
     let path = format!("/id-{user}");
-    client.create(&path, b"", &CreateMode::Ephemeral.with_acls(Acls::creator_all())).await.unwrap();
+    client
+        .create(
+            &path,
+            b"",
+            &CreateMode::Ephemeral.with_acls(Acls::creator_all()),
+        )
+        .await
+        .unwrap();
     client.get_acl(&path).await.unwrap().0[0].auth_id().clone()
 }
 
@@ -66,7 +79,8 @@ async fn mirror_reads_and_actor_acts() {
             Acl::new(actor_permissions, actor_id.clone()),
         ]
     };
-    let directory = acl_with(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
+    let directory =
+        acl_with(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
     let directory = CreateMode::Persistent.with_acls(Acls::new(&directory));
     // Without ADMIN, ZooKeeper does not return the whole ACL, and the item could not be moved.
     let member_acl = acl_with(Permission::READ | Permission::ADMIN);
@@ -75,16 +89,24 @@ async fn mirror_reads_and_actor_acts() {
     }
     let mut names = Vec::new();
     for number in 0..2 {
-        let prefix = format!("/app/lock/_c_{number}7b3c2a1-0000-4000-8000-00000000000{number}-lock-");
+        let prefix =
+            format!("/app/lock/_c_{number}7b3c2a1-0000-4000-8000-00000000000{number}-lock-");
         let mode = CreateMode::EphemeralSequential.with_acls(Acls::new(&member_acl));
         let (_, sequence) = app.create(&prefix, b"", &mode).await.unwrap();
         names.push(format!("{prefix}{sequence}"));
     }
     let item = CreateMode::PersistentSequential.with_acls(Acls::new(&member_acl));
-    app.create("/app/queue/entry-100-", b"item", &item).await.unwrap();
+    app.create("/app/queue/entry-100-", b"item", &item)
+        .await
+        .unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let console =
-        Console::start_configured(&cluster_config(&connect, "digest", MIRROR_PASSWORD, folder.path())).await;
+    let console = Console::start_configured(&cluster_config(
+        &connect,
+        "digest",
+        MIRROR_PASSWORD,
+        folder.path(),
+    ))
+    .await;
     console.wait_until_live(TIMEOUT).await;
 
     let mirror = connect_as(&connect, "mirror", MIRROR_PASSWORD).await;
@@ -98,7 +120,10 @@ async fn mirror_reads_and_actor_acts() {
     let item = console.wait_for_items("/app/queue", 1).await.remove(0);
     console.execute_action(&requeue_action(&item)).await;
     let moved = app.list_children("/app/queue").await.unwrap();
-    assert!(moved.len() == 1 && !item.path.as_str().ends_with(&moved[0]), "{moved:?}");
+    assert!(
+        moved.len() == 1 && !item.path.as_str().ends_with(&moved[0]),
+        "{moved:?}"
+    );
 
     // Nobody else can write markers, because they decide outcomes.
     let anonymous = zookeeper::client(&connect).await;
@@ -106,18 +131,34 @@ async fn mirror_reads_and_actor_acts() {
     assert!(markers.len() >= 2, "{markers:?}");
     let marker = format!("/zooscope/ops/{}", markers[0]);
     assert!(anonymous.set_data(&marker, b"void", None).await.is_err());
-    assert!(mirror.create("/zooscope/ops/x", b"", &PERSISTENT).await.is_err());
+    assert!(
+        mirror
+            .create("/zooscope/ops/x", b"", &PERSISTENT)
+            .await
+            .is_err()
+    );
     drop((mirror, anonymous));
     // A session that was not closed would expire a moment later.
-    eventually("the actor's session is closed", Duration::from_secs(5), async || {
-        let open = harness::transaction_log::open_sessions(server.directory());
-        // Only the sessions of the application and the mirror remain.
-        if open.len() == 2 { Ok(()) } else { Err(open) }
-    })
+    eventually(
+        "the actor's session is closed",
+        Duration::from_secs(5),
+        async || {
+            let open = harness::transaction_log::open_sessions(server.directory());
+            // Only the sessions of the application and the mirror remain.
+            if open.len() == 2 { Ok(()) } else { Err(open) }
+        },
+    )
     .await;
     let log = console.log();
-    assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
-    for url in ["/clusters", "/audit?limit=100", "/clusters/test/node?path=/app/lock"] {
+    assert!(
+        !log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD),
+        "no secret is logged"
+    );
+    for url in [
+        "/clusters",
+        "/audit?limit=100",
+        "/clusters/test/node?path=/app/lock",
+    ] {
         let text = console.get(url).await.text;
         assert!(!text.contains("canary"), "{url}: {text}");
     }
@@ -130,16 +171,33 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
     let mirror = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
     // The mirror's user may do everything here, and the actor's nothing.
-    let acl = [Acl::new(Permission::ALL, AuthId::authed()), Acl::new(Permission::ALL, mirror)];
+    let acl = [
+        Acl::new(Permission::ALL, AuthId::authed()),
+        Acl::new(Permission::ALL, mirror),
+    ];
     create_lock(&app, &acl, &acl).await;
     let folder = tempfile::tempdir().unwrap();
-    let console =
-        Console::start_configured(&cluster_config(&connect, "digest", MIRROR_PASSWORD, folder.path())).await;
+    let console = Console::start_configured(&cluster_config(
+        &connect,
+        "digest",
+        MIRROR_PASSWORD,
+        folder.path(),
+    ))
+    .await;
     console.wait_until_live(TIMEOUT).await;
-    let plan = console.plan(&release_action(&console.wait_for_holder("/lock").await)).await.unwrap();
+    let plan = console
+        .plan(&release_action(&console.wait_for_holder("/lock").await))
+        .await
+        .unwrap();
     let executed = console.execute_plan(&plan, "denied").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Refused, "{executed:?}");
-    assert!(executed.refusal.unwrap().detail.contains("needs READ permission for `/lock/"));
+    assert!(
+        executed
+            .refusal
+            .unwrap()
+            .detail
+            .contains("needs READ permission for `/lock/")
+    );
     assert_eq!(app.list_children("/lock").await.unwrap().len(), 1);
 }
 
@@ -147,8 +205,14 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
 async fn password_is_sent_only_to_verified_server() {
     let server = zookeeper::start(options()).await;
     let connect = server.connect();
-    let (authority, other) = (CertificateAuthority::generate(), CertificateAuthority::generate());
-    let valid = ServerCertificate { name: "localhost", expired: false };
+    let (authority, other) = (
+        CertificateAuthority::generate(),
+        CertificateAuthority::generate(),
+    );
+    let valid = ServerCertificate {
+        name: "localhost",
+        expired: false,
+    };
     let folder = tempfile::tempdir().unwrap();
     let config = |connect: &str| {
         cluster_config(connect, "digest", MIRROR_PASSWORD, folder.path()) + &tls_config(&authority)
@@ -159,53 +223,88 @@ async fn password_is_sent_only_to_verified_server() {
     let console = Console::start_configured(&config(&tls_address)).await;
     console.wait_until_live(TIMEOUT).await;
     let received = String::from_utf8_lossy(&tls_server.received_bytes()).into_owned();
-    assert!(received.contains(MIRROR_PASSWORD), "the password was sent over TLS");
-    assert!(!received.contains(ACTOR_PASSWORD), "the actor has not connected");
+    assert!(
+        received.contains(MIRROR_PASSWORD),
+        "the password was sent over TLS"
+    );
+    assert!(
+        !received.contains(ACTOR_PASSWORD),
+        "the actor has not connected"
+    );
 
     // Wrong name, expired, and issued by an unknown authority.
-    let wrong_name = ServerCertificate { name: "127.0.0.1", ..valid };
-    let expired = ServerCertificate { expired: true, ..valid };
-    for (what, issuer, certificate) in
-        [("name", &authority, wrong_name), ("time", &authority, expired), ("authority", &other, valid)]
-    {
+    let wrong_name = ServerCertificate {
+        name: "127.0.0.1",
+        ..valid
+    };
+    let expired = ServerCertificate {
+        expired: true,
+        ..valid
+    };
+    for (what, issuer, certificate) in [
+        ("name", &authority, wrong_name),
+        ("time", &authority, expired),
+        ("authority", &other, valid),
+    ] {
         let tls_server = TlsServer::start(issuer, certificate, &connect).await;
         let tls_address = format!("tcp+tls://localhost:{}", tls_server.port());
         let console = Console::start_configured(&config(&tls_address)).await;
-        console.wait_for_log("the server's certificate is not trusted", 1).await;
-        assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live, "{what}");
+        console
+            .wait_for_log("the server's certificate is not trusted", 1)
+            .await;
+        assert_ne!(
+            console.cluster_info().await.info.status,
+            ClusterStatus::Live,
+            "{what}"
+        );
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(tls_server.received_bytes(), b"", "{what}: nothing was sent");
     }
 
     // A plaintext server receives a TLS handshake, but no password.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let tls_address = format!("tcp+tls://localhost:{}", listener.local_addr().unwrap().port());
+    let tls_address = format!(
+        "tcp+tls://localhost:{}",
+        listener.local_addr().unwrap().port()
+    );
     let console = Console::start_configured(&config(&tls_address)).await;
     for _ in 0..2 {
-        let (mut stream, _) =
-            tokio::time::timeout(Duration::from_secs(10), listener.accept()).await.unwrap().unwrap();
+        let (mut stream, _) = tokio::time::timeout(Duration::from_secs(10), listener.accept())
+            .await
+            .unwrap()
+            .unwrap();
         let mut captured = vec![0; 64 * 1024];
         let length = stream.read(&mut captured).await.unwrap();
         let output = String::from_utf8_lossy(&captured[..length]);
         assert_eq!(captured[0], 0x16, "a TLS handshake: {output}");
         assert!(
-            !output.contains(MIRROR_PASSWORD) && !output.contains("mirror") && !output.contains("digest"),
+            !output.contains(MIRROR_PASSWORD)
+                && !output.contains("mirror")
+                && !output.contains("digest"),
             "{output}"
         );
     }
-    assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live);
+    assert_ne!(
+        console.cluster_info().await.info.status,
+        ClusterStatus::Live
+    );
 }
 
 #[tokio::test]
 async fn plaintext_password_to_remote_host_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let users = users_config(&[("bob", Role::Admin, false)]);
-    let config =
-        format!("{users}{}", cluster_config("zk.example:2181", "digest", MIRROR_PASSWORD, folder.path()));
+    let config = format!(
+        "{users}{}",
+        cluster_config("zk.example:2181", "digest", MIRROR_PASSWORD, folder.path())
+    );
     for command in ["check-config", "serve"] {
         let (code, output) = run_with_config(command, &config).await;
         assert_eq!(code, Some(2), "{output}");
-        assert!(output.contains("cluster.auth") && output.contains("tcp+tls://"), "{output}");
+        assert!(
+            output.contains("cluster.auth") && output.contains("tcp+tls://"),
+            "{output}"
+        );
         assert!(!output.contains("canary"), "{output}");
     }
 }
@@ -219,7 +318,10 @@ fn sasl_server(folder: &Path) -> Options {
     );
     std::fs::write(&jaas, users).unwrap();
     let mut options = options();
-    options.java.push(format!("-Djava.security.auth.login.config={}", jaas.display()));
+    options.java.push(format!(
+        "-Djava.security.auth.login.config={}",
+        jaas.display()
+    ));
     options.extra.extend(
         [
             "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
@@ -238,7 +340,10 @@ fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
     options.extra.extend([
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
         format!("secureClientPort={port}"),
-        format!("ssl.keyStore.location={}", authority.issue_certificate("localhost").combined.display()),
+        format!(
+            "ssl.keyStore.location={}",
+            authority.issue_certificate("localhost").combined.display()
+        ),
         format!("ssl.trustStore.location={}", authority.file().display()),
         // The certificates of clients name users, not hosts.
         "ssl.hostnameVerification=false".to_owned(),
@@ -248,9 +353,21 @@ fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
 }
 
 async fn create_lock(app: &Client, directory: &[Acl], contender: &[Acl]) {
-    app.create("/lock", b"", &CreateMode::Persistent.with_acls(Acls::new(directory))).await.unwrap();
+    app.create(
+        "/lock",
+        b"",
+        &CreateMode::Persistent.with_acls(Acls::new(directory)),
+    )
+    .await
+    .unwrap();
     let prefix = "/lock/_c_07b3c2a1-0000-4000-8000-000000000000-lock-";
-    app.create(prefix, b"", &CreateMode::EphemeralSequential.with_acls(Acls::new(contender))).await.unwrap();
+    app.create(
+        prefix,
+        b"",
+        &CreateMode::EphemeralSequential.with_acls(Acls::new(contender)),
+    )
+    .await
+    .unwrap();
 }
 
 /// The mirror may read the lock, and only the actor may release it.
@@ -258,15 +375,24 @@ async fn create_shared_lock(app: &Client, mirror_id: AuthId, actor_id: AuthId) {
     let all = Acl::new(Permission::ALL, AuthId::authed());
     let reads = Acl::new(Permission::READ, mirror_id);
     let releases = Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE;
-    let directory = [all.clone(), reads.clone(), Acl::new(releases, actor_id.clone())];
+    let directory = [
+        all.clone(),
+        reads.clone(),
+        Acl::new(releases, actor_id.clone()),
+    ];
     let contender = [all, reads, Acl::new(Permission::READ, actor_id)];
     create_lock(app, &directory, &contender).await;
 }
 
 async fn release_lock(console: &Console, app: &Client) {
     console.wait_until_live(TIMEOUT).await;
-    console.execute_action(&release_action(&console.wait_for_holder("/lock").await)).await;
-    assert_eq!(app.list_children("/lock").await.unwrap(), Vec::<String>::new());
+    console
+        .execute_action(&release_action(&console.wait_for_holder("/lock").await))
+        .await;
+    assert_eq!(
+        app.list_children("/lock").await.unwrap(),
+        Vec::<String>::new()
+    );
 }
 
 async fn connection_error(console: &Console) -> String {
@@ -283,17 +409,32 @@ async fn sasl_authenticates_mirror_and_actor() {
     let server = zookeeper::start(sasl_server(folder.path())).await;
     let connect = server.connect();
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
-    let app = connector.with_sasl(SaslOptions::digest_md5("app", "app")).connect(&connect).await.unwrap();
-    create_shared_lock(&app, AuthId::new("sasl", "mirror"), AuthId::new("sasl", "actor")).await;
+    let app = connector
+        .with_sasl(SaslOptions::digest_md5("app", "app"))
+        .connect(&connect)
+        .await
+        .unwrap();
+    create_shared_lock(
+        &app,
+        AuthId::new("sasl", "mirror"),
+        AuthId::new("sasl", "actor"),
+    )
+    .await;
 
     let config = |password: &str| cluster_config(&connect, "sasl", password, folder.path());
     let console = Console::start_configured(&config(MIRROR_PASSWORD)).await;
     release_lock(&console, &app).await;
     let marker = app.list_children("/zooscope/ops").await.unwrap().remove(0);
-    let denied = app.set_data(&format!("/zooscope/ops/{marker}"), b"void", None).await.unwrap_err();
+    let denied = app
+        .set_data(&format!("/zooscope/ops/{marker}"), b"void", None)
+        .await
+        .unwrap_err();
     assert_eq!(denied, Error::NoAuth, "nobody else can write markers");
     let log = console.log();
-    assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
+    assert!(
+        !log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD),
+        "no secret is logged"
+    );
 
     let console = Console::start_configured(&config("not the password")).await;
     let error = connection_error(&console).await;
@@ -306,16 +447,33 @@ async fn certificate_authenticates_mirror_and_actor() {
     let (options, port) = certificate_server(&authority);
     let server = zookeeper::start(options).await;
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
-    let app = connector.with_auth("digest", b"app:app").connect(&server.connect()).await.unwrap();
-    create_shared_lock(&app, AuthId::new("x509", "CN=mirror"), AuthId::new("x509", "CN=actor")).await;
+    let app = connector
+        .with_auth("digest", b"app:app")
+        .connect(&server.connect())
+        .await
+        .unwrap();
+    create_shared_lock(
+        &app,
+        AuthId::new("x509", "CN=mirror"),
+        AuthId::new("x509", "CN=actor"),
+    )
+    .await;
 
     let secure = format!("[[cluster]]\nname = 'test'\nzookeeper = 'tcp+tls://localhost:{port}'\n");
     let ca = tls_config(&authority);
     let identity = |name: &str| {
         let files = authority.issue_certificate(name);
-        format!("certificate = '{}'\nkey = '{}'\n", files.certificate.display(), files.key.display())
+        format!(
+            "certificate = '{}'\nkey = '{}'\n",
+            files.certificate.display(),
+            files.key.display()
+        )
     };
-    let config = format!("{secure}{ca}{}[cluster.actor]\n{}", identity("mirror"), identity("actor"));
+    let config = format!(
+        "{secure}{ca}{}[cluster.actor]\n{}",
+        identity("mirror"),
+        identity("actor")
+    );
     let console = Console::start_configured(&config).await;
     release_lock(&console, &app).await;
 

@@ -18,8 +18,15 @@ use zooscope_protocol::{Action, Outcome, Refusal, RefusalCode};
 
 async fn open_error(connect: &str, tls: Option<TlsFiles>) -> Error {
     let connect = ConnectString::parse(connect).unwrap();
-    let options = ConnectOptions { connect, tls, credentials: None, max_reply_bytes: 1024 * 1024 };
-    SessionHandle::open(&options, SESSION_TIMEOUT).await.expect_err("no session is opened")
+    let options = ConnectOptions {
+        connect,
+        tls,
+        credentials: None,
+        max_reply_bytes: 1024 * 1024,
+    };
+    SessionHandle::open(&options, SESSION_TIMEOUT)
+        .await
+        .expect_err("no session is opened")
 }
 
 /// Answers each connection with this text, and leaves it open.
@@ -52,30 +59,60 @@ async fn refusal(console: &Console, action: &Action) -> Refusal {
 /// Releases a new lock, and checks that the audit log admits the missing marker.
 async fn assert_releases_without_marker(console: &Console, client: &Client, path: &str) {
     hold_lock(client, path, &EPHEMERAL_SEQUENTIAL).await;
-    let (_, result) = console.execute_action(&release_action(&console.wait_for_holder(path).await)).await;
+    let (_, result) = console
+        .execute_action(&release_action(&console.wait_for_holder(path).await))
+        .await;
     assert_eq!(child_names(client, path).await, [""; 0]);
 
     let entries = console.audit().await.items;
-    let outcome = entries.iter().find(|entry| entry.audit_id == result.audit_id && entry.outcome.is_some());
-    assert!(outcome.unwrap().detail.as_deref().unwrap().contains("likely"), "{outcome:?}");
+    let outcome = entries
+        .iter()
+        .find(|entry| entry.audit_id == result.audit_id && entry.outcome.is_some());
+    assert!(
+        outcome
+            .unwrap()
+            .detail
+            .as_deref()
+            .unwrap()
+            .contains("likely"),
+        "{outcome:?}"
+    );
 }
 
 #[tokio::test]
 async fn wrong_address_names_its_cause() {
     let authority = CertificateAuthority::generate();
     let closed = format!("127.0.0.1:{}", unused_port());
-    let certificate = ServerCertificate { name: "localhost", expired: false };
+    let certificate = ServerCertificate {
+        name: "localhost",
+        expired: false,
+    };
     let tls_server = TlsServer::start(&authority, certificate, &closed).await;
     let web_server = start_other_server("HTTP/1.1 400 Bad Request\r\n\r\n").await;
-    let tls = TlsFiles { ca: authority.file(), client_certificate: None };
+    let tls = TlsFiles {
+        ca: authority.file(),
+        client_certificate: None,
+    };
 
     let cases = [
         (closed.clone(), None, "the connection was refused"),
         ("zookeeper.invalid:2181".to_owned(), None, "the host name"),
-        (start_other_server("").await, None, "accepts the connection and does not answer"),
+        (
+            start_other_server("").await,
+            None,
+            "accepts the connection and does not answer",
+        ),
         (web_server.clone(), None, "not ZooKeeper's protocol"),
-        (format!("localhost:{}", tls_server.port()), None, "the port expects TLS"),
-        (format!("tcp+tls://{web_server}"), Some(tls), "the TLS handshake failed"),
+        (
+            format!("localhost:{}", tls_server.port()),
+            None,
+            "the port expects TLS",
+        ),
+        (
+            format!("tcp+tls://{web_server}"),
+            Some(tls),
+            "the TLS handshake failed",
+        ),
     ];
     let checks = cases.map(async |(address, tls, cause)| {
         let error = open_error(&address, tls).await.to_string();
@@ -86,24 +123,47 @@ async fn wrong_address_names_its_cause() {
     });
     futures::future::join_all(checks).await;
 
-    let error = open_error(&format!("{closed},{web_server}"), None).await.to_string();
-    assert!(error.contains(&format!("{closed}: the connection was refused")), "{error}");
-    assert!(error.contains(&format!("{web_server}: the answer is not")), "{error}");
+    let error = open_error(&format!("{closed},{web_server}"), None)
+        .await
+        .to_string();
+    assert!(
+        error.contains(&format!("{closed}: the connection was refused")),
+        "{error}"
+    );
+    assert!(
+        error.contains(&format!("{web_server}: the answer is not")),
+        "{error}"
+    );
 }
 
 #[tokio::test]
 async fn server_that_needs_a_login_says_so() {
-    let extra = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"].map(str::to_owned).into();
+    let extra = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"]
+        .map(str::to_owned)
+        .into();
     let server = zookeeper::start(Options { extra, ..options() }).await;
-    assert_eq!(open_error(&server.connect(), None).await, Error::LoginRequired);
+    assert_eq!(
+        open_error(&server.connect(), None).await,
+        Error::LoginRequired
+    );
 }
 
 /// Sets a hard quota that allows no further znode.
 async fn fill_quota(client: &Client, path: &str) {
     let count = client.count_descendants_number(path).await.unwrap() + 1;
     let limits = format!("count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit={count}");
-    zookeeper::put(client, &format!("/zookeeper/quota{path}/zookeeper_limits"), limits.as_bytes()).await;
-    zookeeper::put(client, &format!("/zookeeper/quota{path}/zookeeper_stats"), b"count=0,bytes=0").await;
+    zookeeper::put(
+        client,
+        &format!("/zookeeper/quota{path}/zookeeper_limits"),
+        limits.as_bytes(),
+    )
+    .await;
+    zookeeper::put(
+        client,
+        &format!("/zookeeper/quota{path}/zookeeper_stats"),
+        b"count=0,bytes=0",
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -116,8 +176,14 @@ async fn full_quota_allows_a_release_and_is_named_otherwise() {
     fill_quota(&client, "/zooscope").await;
     assert_releases_without_marker(console, &client, "/no-room-for-the-parent").await;
 
-    client.delete("/zookeeper/quota/zooscope/zookeeper_stats", None).await.unwrap();
-    client.delete("/zookeeper/quota/zooscope/zookeeper_limits", None).await.unwrap();
+    client
+        .delete("/zookeeper/quota/zooscope/zookeeper_stats", None)
+        .await
+        .unwrap();
+    client
+        .delete("/zookeeper/quota/zooscope/zookeeper_limits", None)
+        .await
+        .unwrap();
     zookeeper::put(&client, "/zooscope/ops", b"").await;
     fill_quota(&client, "/zooscope").await;
     assert_releases_without_marker(console, &client, "/no-room-for-the-marker").await;
@@ -127,7 +193,10 @@ async fn full_quota_allows_a_release_and_is_named_otherwise() {
     let items = console.wait_for_items("/queue", 2).await;
     let refusal = refusal(console, &requeue_action(&items[0])).await;
     assert_eq!(refusal.code, RefusalCode::QuotaExceeded);
-    assert!(refusal.detail.contains("/queue/") && refusal.detail.contains("quota"), "{refusal:?}");
+    assert!(
+        refusal.detail.contains("/queue/") && refusal.detail.contains("quota"),
+        "{refusal:?}"
+    );
 }
 
 #[tokio::test]
@@ -138,7 +207,11 @@ async fn release_needs_no_access_to_markers() {
 
     zookeeper::put(&client, "/zooscope", b"").await;
     client
-        .create("/zooscope/ops", b"", &CreateMode::Persistent.with_acls(Acls::new(&private)))
+        .create(
+            "/zooscope/ops",
+            b"",
+            &CreateMode::Persistent.with_acls(Acls::new(&private)),
+        )
         .await
         .unwrap();
     assert_releases_without_marker(console, &client, "/open").await;
@@ -162,7 +235,8 @@ impl Throttler {
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                let (throttler, server) = (self.clone(), TcpStream::connect(&target).await.unwrap());
+                let (throttler, server) =
+                    (self.clone(), TcpStream::connect(&target).await.unwrap());
                 tokio::spawn(async move { throttler.forward(client, server).await });
             }
         });
@@ -175,7 +249,9 @@ impl Throttler {
         server.write_all(&first[..length]).await?;
         // The last byte of a `ConnectRequest` says whether a read-only server will do.
         if !first[..length].ends_with(&[0]) {
-            return tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop);
+            return tokio::io::copy_bidirectional(&mut client, &mut server)
+                .await
+                .map(drop);
         }
         self.sessions.fetch_add(1, Ordering::SeqCst);
         write_frame(&mut client, &read_frame(&mut server).await?).await?;
@@ -187,7 +263,8 @@ impl Throttler {
             // Pings and the end of a session are never throttled.
             let reply = if operation.abs() != 11 && dropped < self.drops.load(Ordering::SeqCst) {
                 dropped += 1;
-                self.dropped_transactions.fetch_add((operation == Self::MULTI).into(), Ordering::SeqCst);
+                self.dropped_transactions
+                    .fetch_add((operation == Self::MULTI).into(), Ordering::SeqCst);
                 [&request[..4], &[0; 8], &Self::THROTTLED.to_be_bytes()].concat()
             } else {
                 dropped = 0;
@@ -206,7 +283,9 @@ async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>
 }
 
 async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
-    stream.write_all(&[&u32::try_from(frame.len()).unwrap().to_be_bytes(), frame].concat()).await
+    stream
+        .write_all(&[&u32::try_from(frame.len()).unwrap().to_be_bytes(), frame].concat())
+        .await
 }
 
 #[tokio::test]
@@ -228,5 +307,9 @@ async fn throttled_action_keeps_its_session_and_retries() {
     console.execute_action(&release).await;
     assert_eq!(child_names(&client, "/lock").await, [""; 0]);
     assert!(throttler.dropped_transactions.load(Ordering::SeqCst) > 0);
-    assert_eq!(throttler.sessions.load(Ordering::SeqCst), 2, "one for each action");
+    assert_eq!(
+        throttler.sessions.load(Ordering::SeqCst),
+        2,
+        "one for each action"
+    );
 }

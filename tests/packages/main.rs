@@ -11,15 +11,22 @@ use harness::requirements::{is_root, package_file, require_program};
 use harness::run;
 
 static PACKAGES: LazyLock<PathBuf> = LazyLock::new(|| {
-    std::env::var_os("ZOOSCOPE_DIST").map(PathBuf::from).unwrap_or_else(|| {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("dist");
-        run(Command::new(package_file("../server/packaging/build")).arg(binary()).arg(&folder));
-        folder
-    })
+    std::env::var_os("ZOOSCOPE_DIST")
+        .map(PathBuf::from)
+        .unwrap_or_else(|| {
+            let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("dist");
+            run(Command::new(package_file("../server/packaging/build"))
+                .arg(binary())
+                .arg(&folder));
+            folder
+        })
 });
 
 fn run_script(name: &str, program: &str) {
-    assert!(is_root(), "the package tests need root for their namespaces");
+    assert!(
+        is_root(),
+        "the package tests need root for their namespaces"
+    );
     require_program("buildah");
     require_program(program);
 

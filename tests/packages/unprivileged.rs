@@ -9,12 +9,18 @@ async fn console_acts_without_privileges() {
     let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
     console.wait_until_live(TIMEOUT).await;
-    let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
+    let read_proc =
+        |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
     let status = read_proc("status");
     let line = |key: &str| {
-        let line =
-            status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_else(|| panic!("{status}"));
-        line.split_whitespace().next().unwrap_or_default().to_owned()
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix(key))
+            .unwrap_or_else(|| panic!("{status}"));
+        line.split_whitespace()
+            .next()
+            .unwrap_or_default()
+            .to_owned()
     };
     assert_ne!(line("Uid:"), "0", "{status}");
     for key in ["CapEff:", "CapPrm:"] {
@@ -23,9 +29,14 @@ async fn console_acts_without_privileges() {
     assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
     assert_eq!(line("NoNewPrivs:"), "1", "{status}");
     let mounts = read_proc("mountinfo");
-    let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).unwrap();
+    let root = mounts
+        .lines()
+        .find(|line| line.split(' ').nth(4) == Some("/"))
+        .unwrap();
     assert!(
-        root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|option| option == "ro")),
+        root.split(' ')
+            .nth(5)
+            .is_some_and(|options| options.split(',').any(|option| option == "ro")),
         "{root}"
     );
 

@@ -43,12 +43,36 @@ struct ContendedLock {
 }
 
 const LOCKS: [ContendedLock; 6] = [
-    ContendedLock { path: "/kazoo/fast", private: 0, hold_ms: [50, 1_000] },
-    ContendedLock { path: "/kazoo/slow", private: 0, hold_ms: [7_000, 10_000] },
-    ContendedLock { path: "/kazoo/private", private: 3, hold_ms: [200, 6_000] },
-    ContendedLock { path: "/curator/open", private: 0, hold_ms: [200, 6_000] },
-    ContendedLock { path: "/curator/fast", private: 1, hold_ms: [50, 1_000] },
-    ContendedLock { path: "/curator/mixed", private: 2, hold_ms: [200, 6_000] },
+    ContendedLock {
+        path: "/kazoo/fast",
+        private: 0,
+        hold_ms: [50, 1_000],
+    },
+    ContendedLock {
+        path: "/kazoo/slow",
+        private: 0,
+        hold_ms: [7_000, 10_000],
+    },
+    ContendedLock {
+        path: "/kazoo/private",
+        private: 3,
+        hold_ms: [200, 6_000],
+    },
+    ContendedLock {
+        path: "/curator/open",
+        private: 0,
+        hold_ms: [200, 6_000],
+    },
+    ContendedLock {
+        path: "/curator/fast",
+        private: 1,
+        hold_ms: [50, 1_000],
+    },
+    ContendedLock {
+        path: "/curator/mixed",
+        private: 2,
+        hold_ms: [200, 6_000],
+    },
 ];
 
 /// One answer of the console about one lock.
@@ -73,8 +97,18 @@ impl Campaign {
     /// Returns the index of the console's server too. It is a follower at first.
     async fn start(random: &mut Random) -> (Self, Ensemble, usize) {
         // A follower that is cut off serves old data for eight seconds.
-        let options = Options { extra: vec!["syncLimit=16".to_owned()], ..Ensemble::options() };
-        let ensemble = Ensemble::start_with(options, Topology { proxied: true, ..Topology::default() }).await;
+        let options = Options {
+            extra: vec!["syncLimit=16".to_owned()],
+            ..Ensemble::options()
+        };
+        let ensemble = Ensemble::start_with(
+            options,
+            Topology {
+                proxied: true,
+                ..Topology::default()
+            },
+        )
+        .await;
         let connect = ensemble.connect();
 
         // Curator would create containers, whose sequence numbers start again when they are deleted.
@@ -85,7 +119,10 @@ impl Campaign {
 
         let peers = [Peer::kazoo(&connect).await, Peer::curator(&connect).await];
         for lock in &LOCKS {
-            let peer = peers.iter().find(|peer| lock.path.contains(peer.library)).unwrap();
+            let peer = peers
+                .iter()
+                .find(|peer| lock.path.contains(peer.library))
+                .unwrap();
             for (index, server) in ensemble.servers.iter().enumerate() {
                 peer.command(json!({
                     "do": "work", "client": format!("{}#{index}", lock.path), "server": server.connect(),
@@ -127,20 +164,37 @@ impl Campaign {
 
     async fn sample(&self, lock: &'static str) -> Sample {
         let asked = clock::now().0;
-        let reply = self.console.get(&format!("/clusters/test/locks/at?path={lock}")).await;
+        let reply = self
+            .console
+            .get(&format!("/clusters/test/locks/at?path={lock}"))
+            .await;
         let period = asked - MAX_AGE_MS..=clock::now().0;
 
         let is_live = reply.headers[STATUS_HEADER] == "live";
         let (holders, findings) = match reply.result::<LockBody>() {
-            Ok(body) => {
-                (body.lock.holders.into_iter().map(|holder| holder.name).collect(), body.lock.findings)
-            }
+            Ok(body) => (
+                body.lock
+                    .holders
+                    .into_iter()
+                    .map(|holder| holder.name)
+                    .collect(),
+                body.lock.findings,
+            ),
             Err(problem) => {
-                assert!(!is_live || problem.code == RefusalCode::NoLock, "{problem:?}");
+                assert!(
+                    !is_live || problem.code == RefusalCode::NoLock,
+                    "{problem:?}"
+                );
                 Default::default()
             }
         };
-        Sample { lock, period, is_live, holders, findings }
+        Sample {
+            lock,
+            period,
+            is_live,
+            holders,
+            findings,
+        }
     }
 
     /// The clients' log, once each lock has a turn after this moment, which limits all earlier turns.
@@ -152,7 +206,11 @@ impl Campaign {
                 let mut reply = peer.command(json!({"do": "log"})).await;
                 turns.extend(serde_json::from_value::<Vec<Turn>>(reply["turns"].take()).unwrap());
             }
-            let moves = |path: &&str| turns.iter().any(|turn| turn.lock == *path && turn.acquired_ms > now);
+            let moves = |path: &&str| {
+                turns
+                    .iter()
+                    .any(|turn| turn.lock == *path && turn.acquired_ms > now)
+            };
             match LOCKS.iter().map(|lock| lock.path).find(|path| !moves(path)) {
                 Some(stuck) => Err(stuck),
                 None => Ok(turns),
@@ -167,7 +225,11 @@ impl Campaign {
 
         let (mut mismatches, mut rarely_live) = (Vec::new(), Vec::new());
         for lock in &LOCKS {
-            let turns: Vec<Turn> = log.iter().filter(|turn| turn.lock == lock.path).cloned().collect();
+            let turns: Vec<Turn> = log
+                .iter()
+                .filter(|turn| turn.lock == lock.path)
+                .cloned()
+                .collect();
             let of_lock = || samples.iter().filter(|sample| sample.lock == lock.path);
             let live: Vec<&Sample> = of_lock().filter(|sample| sample.is_live).collect();
             if live.len() * 100 <= of_lock().count() * min_live_percent {
@@ -234,7 +296,11 @@ async fn live_holder_is_right_during_faults() {
 
             let serving = Instant::now();
             campaign.console.wait_until_live(RECOVERY_TIMEOUT).await;
-            print_line(&format!("{} live, {:.1?} after all servers served", clock::now(), serving.elapsed()));
+            print_line(&format!(
+                "{} live, {:.1?} after all servers served",
+                clock::now(),
+                serving.elapsed()
+            ));
 
             // An error that the fault left behind shows once it is older than `MAX_AGE_MS`.
             tokio::time::sleep(Duration::from_millis(2 * MAX_AGE_MS as u64)).await;
@@ -255,16 +321,30 @@ async fn healthy_clients_cause_no_warning() {
     let scenario = async {
         let start = Instant::now();
         while start.elapsed() < length {
-            listed.extend(campaign.console.get_json::<FindingList>("/clusters/test/findings").await.rows);
+            listed.extend(
+                campaign
+                    .console
+                    .get_json::<FindingList>("/clusters/test/findings")
+                    .await
+                    .rows,
+            );
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
     let samples = campaign.observe(scenario).await;
 
-    let findings = samples.iter().flat_map(|sample| &sample.findings).chain(&listed);
+    let findings = samples
+        .iter()
+        .flat_map(|sample| &sample.findings)
+        .chain(&listed);
     let warnings = findings.filter(|finding| finding.severity >= Severity::Warn);
-    let warnings: BTreeSet<_> = warnings.map(|finding| (&finding.code, &finding.sentence)).collect();
-    print_line(&format!("{NAME}: {} warning or critical findings", warnings.len()));
+    let warnings: BTreeSet<_> = warnings
+        .map(|finding| (&finding.code, &finding.sentence))
+        .collect();
+    print_line(&format!(
+        "{NAME}: {} warning or critical findings",
+        warnings.len()
+    ));
     campaign.assert_matches_log(NAME, &samples, 75).await;
     assert!(warnings.is_empty(), "{warnings:#?}");
 }

@@ -18,8 +18,12 @@ async fn zookeeper_3_4_is_mirrored_and_released() {
 
 #[tokio::test]
 async fn optimized_watch_manager_is_mirrored_and_released() {
-    let manager = "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
-    let options = Options { java: vec![manager.to_owned()], ..zookeeper::options() };
+    let manager =
+        "-Dzookeeper.watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized";
+    let options = Options {
+        java: vec![manager.to_owned()],
+        ..zookeeper::options()
+    };
     assert_works_with_actions(options, FallbackCause::WatchRefused).await;
 }
 
@@ -33,7 +37,10 @@ async fn keeper_is_mirrored_and_read_only() {
     assert_mirror_follows(&console, &client, FallbackCause::Keeper).await;
 
     let holder = console.wait_for_holder("/open").await;
-    let refusal = console.plan(&Action::Release((&holder).into())).await.unwrap_err();
+    let refusal = console
+        .plan(&Action::Release((&holder).into()))
+        .await
+        .unwrap_err();
     assert_eq!(refusal.code, RefusalCode::ReadOnly, "{refusal:?}");
     assert_eq!(unsupported.load(Ordering::Relaxed), 0);
 }
@@ -43,8 +50,13 @@ async fn assert_works_with_actions(options: Options, cause: FallbackCause) {
     let client = private::client(&base.zookeeper.connect()).await;
     assert_mirror_follows(&base.console, &client, cause).await;
 
-    let fixture = LockFixture { peer: base.kazoo().await, base };
-    fixture.force_release_down_the_queue("/released", "Lock").await;
+    let fixture = LockFixture {
+        peer: base.kazoo().await,
+        base,
+    };
+    fixture
+        .force_release_down_the_queue("/released", "Lock")
+        .await;
     fixture.console().assert_no_panic();
 }
 
@@ -65,24 +77,44 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
     zookeeper::put(client, "/tree/a/b/large", &[b'y'; 10_000]).await;
     client.delete("/tree/wide/n7", None).await.unwrap();
     client.delete("/tree/wide/n8", None).await.unwrap();
-    client.create("/tree/wide/n8", b"same name", &EPHEMERAL).await.unwrap();
+    client
+        .create("/tree/wide/n8", b"same name", &EPHEMERAL)
+        .await
+        .unwrap();
     console.wait_for_version("/tree/a/b/large", 1).await;
-    eventually("the deletion and the replacement are mirrored", TIMEOUT, async || {
-        let rows = console.children("/tree/wide").await;
-        let is_replaced = rows.iter().any(|row| row.name == "n8" && row.session.is_some());
-        if rows.len() == 119 && is_replaced { Ok(()) } else { Err(rows.len()) }
-    })
+    eventually(
+        "the deletion and the replacement are mirrored",
+        TIMEOUT,
+        async || {
+            let rows = console.children("/tree/wide").await;
+            let is_replaced = rows
+                .iter()
+                .any(|row| row.name == "n8" && row.session.is_some());
+            if rows.len() == 119 && is_replaced {
+                Ok(())
+            } else {
+                Err(rows.len())
+            }
+        },
+    )
     .await;
 
-    eventually("the status has the time of a later scan", TIMEOUT, async || {
-        let info = console.cluster_info().await.info;
-        assert_eq!(info.session, before.session, "no request has ended the session");
-        if info.fallback.unwrap().scanned_at > before.fallback.unwrap().scanned_at {
-            Ok(())
-        } else {
-            Err(info)
-        }
-    })
+    eventually(
+        "the status has the time of a later scan",
+        TIMEOUT,
+        async || {
+            let info = console.cluster_info().await.info;
+            assert_eq!(
+                info.session, before.session,
+                "no request has ended the session"
+            );
+            if info.fallback.unwrap().scanned_at > before.fallback.unwrap().scanned_at {
+                Ok(())
+            } else {
+                Err(info)
+            }
+        },
+    )
     .await;
 }
 
@@ -90,11 +122,18 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
 /// its address and the number of such requests.
 async fn imitate_keeper(zookeeper: String) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, unsupported) = (listener.local_addr().unwrap().to_string(), Arc::<AtomicUsize>::default());
+    let (address, unsupported) = (
+        listener.local_addr().unwrap().to_string(),
+        Arc::<AtomicUsize>::default(),
+    );
     let counter = unsupported.clone();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(forward_like_keeper(client, zookeeper.clone(), counter.clone()));
+            tokio::spawn(forward_like_keeper(
+                client,
+                zookeeper.clone(),
+                counter.clone(),
+            ));
         }
     });
     (address, unsupported)
@@ -111,7 +150,9 @@ async fn forward_like_keeper(
     let mut length = client.read_u32().await?;
     if length.to_be_bytes().iter().all(u8::is_ascii_lowercase) {
         return client
-            .write_all(b"ClickHouse Keeper version: v25.8.1.1-stable-0\nZxid: 7\nMode: standalone\n")
+            .write_all(
+                b"ClickHouse Keeper version: v25.8.1.1-stable-0\nZxid: 7\nMode: standalone\n",
+            )
             .await;
     }
 
@@ -121,12 +162,17 @@ async fn forward_like_keeper(
     loop {
         let mut request = vec![0; length as usize];
         from_client.read_exact(&mut request).await?;
-        if UNSUPPORTED.iter().any(|operation| request[4..8] == operation.to_be_bytes()) {
+        if UNSUPPORTED
+            .iter()
+            .any(|operation| request[4..8] == operation.to_be_bytes())
+        {
             unsupported.fetch_add(1, Ordering::Relaxed);
             return Ok(());
         }
 
-        to_server.write_all(&[&length.to_be_bytes(), &request[..]].concat()).await?;
+        to_server
+            .write_all(&[&length.to_be_bytes(), &request[..]].concat())
+            .await?;
         length = from_client.read_u32().await?;
     }
 }

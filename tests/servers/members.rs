@@ -7,7 +7,9 @@ use std::time::Duration;
 use harness::console::CLUSTER;
 use harness::ensemble::{Ensemble, Topology};
 use harness::proxy::Proxy;
-use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, PrivateZooKeeper, create_sequential};
+use harness::zookeeper::{
+    self, EPHEMERAL_SEQUENTIAL, Options, PrivateZooKeeper, create_sequential,
+};
 use harness::{Console, Peer, eventually};
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
@@ -23,7 +25,8 @@ const LOCK: &str = "/orders";
 const REPORTS_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn start_console(connect: &str, more: &str) -> Console {
-    let config = format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n{more}");
+    let config =
+        format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n{more}");
     let console = Console::start_configured(&config).await;
     console.wait_until_live(REPORTS_TIMEOUT).await;
     console
@@ -32,23 +35,46 @@ async fn start_console(connect: &str, more: &str) -> Console {
 /// Waits until the console lists exactly these servers, each with whether it has answered.
 async fn wait_for_sources(console: &Console, expected: &[(String, bool)]) -> Vec<SessionSource> {
     let expected: BTreeSet<_> = expected.iter().cloned().collect();
-    eventually(&format!("the sources are {expected:?}"), REPORTS_TIMEOUT, async || {
-        let sources: Vec<SessionSource> = console.get_json(&format!("/clusters/{CLUSTER}/sources")).await;
-        let found = sources.iter().map(|source| (source.server.clone(), source.by != SourceKind::Nothing));
-        let is_pending =
-            |source: &SessionSource| source.problem.as_ref().is_some_and(|problem| problem.contains("yet"));
-        let is_expected = sources.len() == expected.len() && found.collect::<BTreeSet<_>>() == expected;
-        if is_expected && !sources.iter().any(is_pending) { Ok(sources) } else { Err(sources) }
-    })
+    eventually(
+        &format!("the sources are {expected:?}"),
+        REPORTS_TIMEOUT,
+        async || {
+            let sources: Vec<SessionSource> = console
+                .get_json(&format!("/clusters/{CLUSTER}/sources"))
+                .await;
+            let found = sources
+                .iter()
+                .map(|source| (source.server.clone(), source.by != SourceKind::Nothing));
+            let is_pending = |source: &SessionSource| {
+                source
+                    .problem
+                    .as_ref()
+                    .is_some_and(|problem| problem.contains("yet"))
+            };
+            let is_expected =
+                sources.len() == expected.len() && found.collect::<BTreeSet<_>>() == expected;
+            if is_expected && !sources.iter().any(is_pending) {
+                Ok(sources)
+            } else {
+                Err(sources)
+            }
+        },
+    )
     .await
 }
 
 fn answering(servers: &[PrivateZooKeeper]) -> Vec<(String, bool)> {
-    servers.iter().map(|server| (server.connect(), true)).collect()
+    servers
+        .iter()
+        .map(|server| (server.connect(), true))
+        .collect()
 }
 
 fn session_url(client: &Client) -> String {
-    format!("/clusters/{CLUSTER}/sessions/at?session={:#018x}", client.session_id().0)
+    format!(
+        "/clusters/{CLUSTER}/sessions/at?session={:#018x}",
+        client.session_id().0
+    )
 }
 
 /// Adds a healthy contender on each server, in this order.
@@ -56,8 +82,10 @@ async fn queue_contenders(observer: &Client, connects: &[String]) -> Vec<Peer> {
     let mut peers = Vec::new();
     for connect in connects {
         let peer = Peer::kazoo(connect).await;
-        peer.command(json!({"do": "client", "client": "worker", "timeout": 10.0})).await;
-        peer.create("worker", "worker", "Lock", LOCK, json!({})).await;
+        peer.command(json!({"do": "client", "client": "worker", "timeout": 10.0}))
+            .await;
+        peer.create("worker", "worker", "Lock", LOCK, json!({}))
+            .await;
         peer.start_acquiring("worker").await;
         peers.push(peer);
         zookeeper::wait_for_children(observer, LOCK, peers.len()).await;
@@ -71,24 +99,35 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
     let broken = create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
     let broken = ZnodePath::parse(&broken).unwrap();
 
-    eventually("the waiter without a watch is found", REPORTS_TIMEOUT, async || {
-        let mut findings = console.lock(LOCK).await.map(|lock| lock.lock.findings).unwrap_or_default();
-        findings.retain(|finding| !matches!(finding.code.as_str(), "waiting_long" | "held_long"));
-        for finding in &findings {
-            assert_eq!(
-                (finding.code.as_str(), &finding.members[..]),
-                ("never_wakes", std::slice::from_ref(&broken))
-            );
-        }
-        findings.pop().ok_or(())
-    })
+    eventually(
+        "the waiter without a watch is found",
+        REPORTS_TIMEOUT,
+        async || {
+            let mut findings = console
+                .lock(LOCK)
+                .await
+                .map(|lock| lock.lock.findings)
+                .unwrap_or_default();
+            findings
+                .retain(|finding| !matches!(finding.code.as_str(), "waiting_long" | "held_long"));
+            for finding in &findings {
+                assert_eq!(
+                    (finding.code.as_str(), &finding.members[..]),
+                    ("never_wakes", std::slice::from_ref(&broken))
+                );
+            }
+            findings.pop().ok_or(())
+        },
+    )
     .await;
 }
 
 /// The warning of a release plan if the holder was not compared with the watches.
 async fn holder_warning(console: &Console) -> Option<String> {
     let holder = console.wait_for_holder(LOCK).await;
-    let plan = console.wait_for_plan(&Action::Release((&holder).into())).await;
+    let plan = console
+        .wait_for_plan(&Action::Release((&holder).into()))
+        .await;
     plan.warnings
         .into_iter()
         .find(|warning| warning.code == "holder_unchecked")
@@ -144,11 +183,23 @@ async fn unreached_server_is_named_and_not_judged() {
     );
     let console = start_console(&format!("{},{second}", proxy.connect()), &auth).await;
 
-    let sources =
-        wait_for_sources(&console, &[(proxy.connect(), true), (second, true), (guessed, false)]).await;
-    assert!(sources[2].problem.as_ref().unwrap().contains("no client port"), "{sources:?}");
+    let sources = wait_for_sources(
+        &console,
+        &[(proxy.connect(), true), (second, true), (guessed, false)],
+    )
+    .await;
+    assert!(
+        sources[2]
+            .problem
+            .as_ref()
+            .unwrap()
+            .contains("no client port"),
+        "{sources:?}"
+    );
     assert_only_broken_waiter_is_found(&console, &client).await;
-    let warning = holder_warning(&console).await.expect("the holder's server has not reported");
+    let warning = holder_warning(&console)
+        .await
+        .expect("the holder's server has not reported");
     assert!(warning.contains("could not check"), "{warning}");
 
     let received: BTreeSet<Vec<u8>> = std::iter::from_fn(|| requests.try_recv().ok()).collect();
@@ -162,8 +213,14 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
         java: vec!["-Dzookeeper.skipACL=yes".to_owned()],
         ..Ensemble::options()
     };
-    let ensemble =
-        Ensemble::start_with(options, Topology { lists_client_ports: true, ..Topology::default() }).await;
+    let ensemble = Ensemble::start_with(
+        options,
+        Topology {
+            lists_client_ports: true,
+            ..Topology::default()
+        },
+    )
+    .await;
     let (leader, [_, removed]) = (ensemble.leader().await, ensemble.followers().await);
     let tunnel = Proxy::start(&ensemble.servers[leader].connect()).await;
     let console = start_console(&tunnel.connect(), "").await;
@@ -172,9 +229,15 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
 
     let id = (removed + 1).to_string();
     let ids = [id.as_str()];
-    let update =
-        EnsembleUpdate::Incremental { joinings: ids[..0].iter().copied(), leavings: ids[..].iter().copied() };
-    zookeeper::client(&tunnel.connect()).await.update_ensemble(update, None).await.unwrap();
+    let update = EnsembleUpdate::Incremental {
+        joinings: ids[..0].iter().copied(),
+        leavings: ids[..].iter().copied(),
+    };
+    zookeeper::client(&tunnel.connect())
+        .await
+        .update_ensemble(update, None)
+        .await
+        .unwrap();
     expected.remove(removed);
     wait_for_sources(&console, &expected).await;
 }
@@ -183,44 +246,90 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
 async fn unreadable_member_list_is_explained() {
     // Only a superuser may change the ACL of `/zookeeper/config`. The digest is that of `super:admin`.
     let java = vec![
-        "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=".to_owned(),
+        "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
+            .to_owned(),
     ];
-    let ensemble = Ensemble::start(Options { java, ..Ensemble::options() }).await;
+    let ensemble = Ensemble::start(Options {
+        java,
+        ..Ensemble::options()
+    })
+    .await;
     let leader = ensemble.servers[ensemble.leader().await].connect();
     let client = zookeeper::client(&leader).await;
     zookeeper::put(&client, "/app", b"").await;
-    client.create("/app/owned", b"", &zookeeper::EPHEMERAL).await.unwrap();
+    client
+        .create("/app/owned", b"", &zookeeper::EPHEMERAL)
+        .await
+        .unwrap();
     client.auth("digest", b"super:admin").await.unwrap();
-    client.set_acl("/zookeeper/config", &Acls::creator_all(), None).await.unwrap();
+    client
+        .set_acl("/zookeeper/config", &Acls::creator_all(), None)
+        .await
+        .unwrap();
 
     let console = start_console(&format!("{leader}/app"), "").await;
-    eventually("the expiry is known, and the members are not", REPORTS_TIMEOUT, async || {
-        let detail: ClientSessionDetail = console.get_json(&session_url(&client)).await;
-        let problem = detail.sources.first().and_then(|source| source.problem.as_ref());
-        let is_explained = problem.is_some_and(|problem| problem.contains("may have more servers"));
-        if is_explained && detail.session.expires_in_ms.is_some() { Ok(()) } else { Err(detail) }
-    })
+    eventually(
+        "the expiry is known, and the members are not",
+        REPORTS_TIMEOUT,
+        async || {
+            let detail: ClientSessionDetail = console.get_json(&session_url(&client)).await;
+            let problem = detail
+                .sources
+                .first()
+                .and_then(|source| source.problem.as_ref());
+            let is_explained =
+                problem.is_some_and(|problem| problem.contains("may have more servers"));
+            if is_explained && detail.session.expires_in_ms.is_some() {
+                Ok(())
+            } else {
+                Err(detail)
+            }
+        },
+    )
     .await;
 }
 
 #[tokio::test]
 async fn local_sessions_show_the_expiry_or_the_reason() {
-    let extra = ["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"].map(str::to_owned).into();
-    let ensemble = Ensemble::start(Options { extra, ..Ensemble::options() }).await;
+    let extra = [
+        "localSessionsEnabled=true",
+        "localSessionsUpgradingEnabled=true",
+    ]
+    .map(str::to_owned)
+    .into();
+    let ensemble = Ensemble::start(Options {
+        extra,
+        ..Ensemble::options()
+    })
+    .await;
     let (leader, [follower, _]) = (ensemble.leader().await, ensemble.followers().await);
     let client = zookeeper::client(&ensemble.servers[follower].connect()).await;
-    client.create("/owned", b"", &zookeeper::EPHEMERAL).await.unwrap();
+    client
+        .create("/owned", b"", &zookeeper::EPHEMERAL)
+        .await
+        .unwrap();
 
     for (server, has_expiry) in [(leader, true), (follower, false)] {
         let console = start_console(&ensemble.servers[server].connect(), "").await;
         console.wait_for_znode("/owned").await;
-        eventually("the expiry or the reason is shown", REPORTS_TIMEOUT, async || {
-            let detail: ClientSessionDetail = console.get_json(&session_url(&client)).await;
-            let mut problems = detail.sources.iter().filter_map(|source| source.problem.as_ref());
-            let has_reason = problems.any(|problem| problem.contains("localSessionsEnabled"));
-            let found = (detail.session.expires_in_ms.is_some(), has_reason);
-            if found == (has_expiry, !has_expiry) { Ok(()) } else { Err(detail) }
-        })
+        eventually(
+            "the expiry or the reason is shown",
+            REPORTS_TIMEOUT,
+            async || {
+                let detail: ClientSessionDetail = console.get_json(&session_url(&client)).await;
+                let mut problems = detail
+                    .sources
+                    .iter()
+                    .filter_map(|source| source.problem.as_ref());
+                let has_reason = problems.any(|problem| problem.contains("localSessionsEnabled"));
+                let found = (detail.session.expires_in_ms.is_some(), has_reason);
+                if found == (has_expiry, !has_expiry) {
+                    Ok(())
+                } else {
+                    Err(detail)
+                }
+            },
+        )
         .await;
     }
 }

@@ -18,7 +18,11 @@ use zooscope::clock;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{ClusterInfo, ClusterStatus};
 
-async fn wait_for_info(console: &Console, what: &str, check: impl Fn(&ClusterInfo) -> bool) -> ClusterInfo {
+async fn wait_for_info(
+    console: &Console,
+    what: &str,
+    check: impl Fn(&ClusterInfo) -> bool,
+) -> ClusterInfo {
     eventually(what, TIMEOUT, async || {
         let info = console.cluster_info().await.info;
         if check(&info) { Ok(info) } else { Err(info) }
@@ -29,8 +33,18 @@ async fn wait_for_info(console: &Console, what: &str, check: impl Fn(&ClusterInf
 #[tokio::test]
 async fn follower_that_is_cut_off_makes_the_mirror_stale() {
     // The follower itself notices the cut only after a minute.
-    let options = Options { extra: vec!["syncLimit=120".to_owned()], ..Ensemble::options() };
-    let ensemble = Ensemble::start_with(options, Topology { proxied: true, ..Topology::default() }).await;
+    let options = Options {
+        extra: vec!["syncLimit=120".to_owned()],
+        ..Ensemble::options()
+    };
+    let ensemble = Ensemble::start_with(
+        options,
+        Topology {
+            proxied: true,
+            ..Topology::default()
+        },
+    )
+    .await;
     let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
     let console = Console::start_live(&ensemble.servers[follower].connect()).await;
     let client = zookeeper::client(&ensemble.servers[leader].connect()).await;
@@ -42,10 +56,21 @@ async fn follower_that_is_cut_off_makes_the_mirror_stale() {
     ensemble.cut_off(follower);
     let cut_at = Instant::now();
     client.delete(&holder, None).await.unwrap();
-    let info =
-        wait_for_info(&console, "the mirror is stale", |info| info.status == ClusterStatus::Stale).await;
-    harness::print_line(&format!("a cut-off follower was stale after {:.1?}", cut_at.elapsed()));
-    assert!(info.error.as_deref().unwrap().contains("cut off from its leader"), "{info:?}");
+    let info = wait_for_info(&console, "the mirror is stale", |info| {
+        info.status == ClusterStatus::Stale
+    })
+    .await;
+    harness::print_line(&format!(
+        "a cut-off follower was stale after {:.1?}",
+        cut_at.elapsed()
+    ));
+    assert!(
+        info.error
+            .as_deref()
+            .unwrap()
+            .contains("cut off from its leader"),
+        "{info:?}"
+    );
 
     ensemble.heal();
     console.wait_until_live(TIMEOUT).await;
@@ -60,15 +85,24 @@ async fn overload(client: Client) {
 
 #[tokio::test]
 async fn throttled_console_keeps_its_session() {
-    let flags = ["-Dzookeeper.throttled_op_wait_time=1", "-Dzookeeper.request_throttle_max_requests=1"];
-    let options = Options { java: flags.map(str::to_owned).to_vec(), ..zookeeper::options() };
+    let flags = [
+        "-Dzookeeper.throttled_op_wait_time=1",
+        "-Dzookeeper.request_throttle_max_requests=1",
+    ];
+    let options = Options {
+        java: flags.map(str::to_owned).to_vec(),
+        ..zookeeper::options()
+    };
     let fixture = Fixture::start_with(options, "").await;
     let (console, client) = (&fixture.console, fixture.client().await);
     let session = console.cluster_info().await.info.session;
 
     let load = AbortOnDropHandle::new(tokio::spawn(overload(client.clone())));
-    let is_overloaded =
-        |info: &ClusterInfo| info.error.as_ref().is_some_and(|cause| cause.contains("throttles"));
+    let is_overloaded = |info: &ClusterInfo| {
+        info.error
+            .as_ref()
+            .is_some_and(|cause| cause.contains("throttles"))
+    };
     let info = wait_for_info(console, "the status names the overload", is_overloaded).await;
     assert_eq!(info.status, ClusterStatus::Stale);
     drop(load);
@@ -81,14 +115,24 @@ async fn throttled_console_keeps_its_session() {
 
 fn copy_folder(from: &Path, to: &Path) {
     std::fs::remove_dir_all(to).ok();
-    assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-R")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 #[tokio::test]
 async fn restored_server_is_reported_and_the_past_stays_right() {
     // The sessions of the backup outlive the test.
     let options = Options {
-        extra: vec!["minSessionTimeout=120000".to_owned(), "maxSessionTimeout=120000".to_owned()],
+        extra: vec![
+            "minSessionTimeout=120000".to_owned(),
+            "maxSessionTimeout=120000".to_owned(),
+        ],
         ..zookeeper::options()
     };
     let mut fixture = Fixture::start_with(options, "").await;
@@ -100,45 +144,71 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
         contend(&second, LOCK, &EPHEMERAL_SEQUENTIAL).await,
     ];
     wait_for_order(&fixture.console, LOCK, &order).await;
-    let (data, backup) =
-        (fixture.zookeeper.directory().join("data"), fixture.zookeeper.directory().join("backup"));
+    let (data, backup) = (
+        fixture.zookeeper.directory().join("data"),
+        fixture.zookeeper.directory().join("backup"),
+    );
     copy_folder(&data, &backup);
 
     first.delete(&order[0], None).await.unwrap();
     wait_for_order(&fixture.console, LOCK, &order[1..]).await;
     let after_hand_over = clock::now();
     let second_alone = [zookeeper::session_id(&second)];
-    assert_eq!(sessions_at(&fixture.console, after_hand_over).await, second_alone);
+    assert_eq!(
+        sessions_at(&fixture.console, after_hand_over).await,
+        second_alone
+    );
 
     fixture.zookeeper.kill9();
     copy_folder(&backup, &data);
     fixture.zookeeper.restart().await.unwrap();
     let console = &fixture.console;
-    wait_for_info(console, "the rollback is reported", |info| info.rollback.is_some()).await;
+    wait_for_info(console, "the rollback is reported", |info| {
+        info.rollback.is_some()
+    })
+    .await;
     wait_for_order(console, LOCK, &order).await;
     assert!(
-        console.get_json::<Value>("/clusters/test/findings").await.to_string().contains("zxid_went_back")
+        console
+            .get_json::<Value>("/clusters/test/findings")
+            .await
+            .to_string()
+            .contains("zxid_went_back")
     );
 
     assert_eq!(sessions_at(console, after_hand_over).await, second_alone);
     let holds = eventually("the timeline has three holds", TIMEOUT, async || {
-        let url = format!("/clusters/test/history/lock?path={LOCK}&from={start}&to={}", clock::now());
+        let url = format!(
+            "/clusters/test/history/lock?path={LOCK}&from={start}&to={}",
+            clock::now()
+        );
         let timeline: LockTimeline = console.get_json(&url).await;
-        let holds =
-            timeline.contenders.iter().filter_map(|contender| Some((contender.acquired?, contender.ended)));
+        let holds = timeline
+            .contenders
+            .iter()
+            .filter_map(|contender| Some((contender.acquired?, contender.ended)));
         let mut holds: Vec<_> = holds.collect();
         holds.sort_unstable();
-        if holds.len() == 3 { Ok(holds) } else { Err(timeline) }
+        if holds.len() == 3 {
+            Ok(holds)
+        } else {
+            Err(timeline)
+        }
     })
     .await;
-    let ends_before_next = holds.windows(2).all(|pair| pair[0].1.is_some_and(|ended| ended <= pair[1].0));
+    let ends_before_next = holds
+        .windows(2)
+        .all(|pair| pair[0].1.is_some_and(|ended| ended <= pair[1].0));
     assert!(ends_before_next, "{holds:?}");
 }
 
 #[tokio::test]
 async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
     // A local session is no transaction, so only the leader reports the new epoch.
-    let options = Options { extra: vec!["localSessionsEnabled=true".to_owned()], ..Ensemble::options() };
+    let options = Options {
+        extra: vec!["localSessionsEnabled=true".to_owned()],
+        ..Ensemble::options()
+    };
     let ensemble = Ensemble::start(options).await;
     let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
     let first = Proxy::start(&ensemble.servers[leader].connect()).await;
@@ -149,8 +219,14 @@ async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
 
     second.heal();
     first.cut();
-    let is_back = |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
-    assert_eq!(wait_for_info(&console, "the mirror is live again", is_back).await.rollback, None);
+    let is_back =
+        |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
+    assert_eq!(
+        wait_for_info(&console, "the mirror is live again", is_back)
+            .await
+            .rollback,
+        None
+    );
 }
 
 #[tokio::test]
@@ -161,6 +237,12 @@ async fn restart_is_no_rollback() {
     let session = fixture.console.cluster_info().await.info.session;
 
     fixture.zookeeper.restart().await.unwrap();
-    let is_back = |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
-    assert_eq!(wait_for_info(&fixture.console, "the mirror is live again", is_back).await.rollback, None);
+    let is_back =
+        |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
+    assert_eq!(
+        wait_for_info(&fixture.console, "the mirror is live again", is_back)
+            .await
+            .rollback,
+        None
+    );
 }

@@ -20,14 +20,17 @@ async fn commands_show_a_read_only_server_with_a_warning() {
 
     ensemble.kill(1);
     ensemble.kill(2);
-    let is_read_only = |clusters: &Vec<ClusterBody>| clusters[0].info.status == ClusterStatus::ReadOnly;
+    let is_read_only =
+        |clusters: &Vec<ClusterBody>| clusters[0].info.status == ClusterStatus::ReadOnly;
     console.wait_for_json("/clusters", is_read_only).await;
 
     for [flag, address] in [["--url", &console.url("")], ["--zookeeper", &connect]] {
         let (code, text) = run_command(&["locks", flag, address]).await;
         assert_eq!(code, Some(0), "{text}");
         assert!(
-            text.contains(LOCK) && text.contains("Warning: not live.") && text.contains("read-only"),
+            text.contains(LOCK)
+                && text.contains("Warning: not live.")
+                && text.contains("read-only"),
             "{text}"
         );
 
@@ -39,6 +42,9 @@ async fn commands_show_a_read_only_server_with_a_warning() {
         );
 
         let (code, text) = run_command(&["findings", "--fail-on", "critical", flag, address]).await;
-        assert!(code == Some(1) && !text.contains("No problems found"), "{text}");
+        assert!(
+            code == Some(1) && !text.contains("No problems found"),
+            "{text}"
+        );
     }
 }

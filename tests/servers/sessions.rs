@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use harness::console::CLUSTER;
 use harness::ensemble::Ensemble;
-use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, PrivateZooKeeper, create_sequential, options};
+use harness::zookeeper::{
+    self, EPHEMERAL_SEQUENTIAL, Options, PrivateZooKeeper, create_sequential, options,
+};
 use harness::{Console, HTTP, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
@@ -15,14 +17,18 @@ const SESSION_LIFETIME: Duration = Duration::from_secs(20);
 
 /// `admin` is the URL of the AdminServers, or `off`.
 async fn start_console(connect: &str, admin: &str) -> Console {
-    let config = format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
+    let config =
+        format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
     let console = Console::start_configured(&config).await;
     console.wait_until_live(TIMEOUT).await;
     console
 }
 
 fn admin_url(zookeeper: &PrivateZooKeeper) -> String {
-    format!("http://{{host}}:{}/commands", zookeeper.admin_port().unwrap())
+    format!(
+        "http://{{host}}:{}/commands",
+        zookeeper.admin_port().unwrap()
+    )
 }
 
 /// The first reply of a new AdminServer may take longer than the console waits, which would then ignore it for a
@@ -33,49 +39,81 @@ async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     let base = admin_url(zookeeper).replace("{host}", host);
     for command in ["connections", "dump"] {
         let address = format!("{base}/{command}");
-        eventually("the AdminServer answers promptly", Duration::from_secs(60), async || {
-            let start = Instant::now();
-            let reply = HTTP.get(&address).send().await.map_err(|error| error.to_string())?.status();
-            let is_fast = reply.is_success() && start.elapsed() < Duration::from_secs(1);
-            if is_fast { Ok(()) } else { Err(format!("{reply} after {:?}", start.elapsed())) }
-        })
+        eventually(
+            "the AdminServer answers promptly",
+            Duration::from_secs(60),
+            async || {
+                let start = Instant::now();
+                let reply = HTTP
+                    .get(&address)
+                    .send()
+                    .await
+                    .map_err(|error| error.to_string())?
+                    .status();
+                let is_fast = reply.is_success() && start.elapsed() < Duration::from_secs(1);
+                if is_fast {
+                    Ok(())
+                } else {
+                    Err(format!("{reply} after {:?}", start.elapsed()))
+                }
+            },
+        )
         .await;
     }
 }
 
 async fn get_sessions(console: &Console) -> Vec<ClientSessionBody> {
-    console.get_json(&format!("/clusters/{CLUSTER}/sessions")).await
+    console
+        .get_json(&format!("/clusters/{CLUSTER}/sessions"))
+        .await
 }
 
 async fn get_sources(console: &Console) -> Vec<SessionSource> {
-    console.get_json(&format!("/clusters/{CLUSTER}/sources")).await
+    console
+        .get_json(&format!("/clusters/{CLUSTER}/sources"))
+        .await
 }
 
 /// `None` if it has ended.
 async fn get_session(console: &Console, session: &str) -> Option<ClientSessionDetail> {
-    let reply = console.get(&format!("/clusters/{CLUSTER}/sessions/at?session={session}")).await;
+    let reply = console
+        .get(&format!(
+            "/clusters/{CLUSTER}/sessions/at?session={session}"
+        ))
+        .await;
     (reply.status == 200).then(|| reply.json())
 }
 
 /// The client's address and the server's.
 async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
-    let sockets = peer.command(json!({"do": "socket", "client": client})).await;
+    let sockets = peer
+        .command(json!({"do": "socket", "client": client}))
+        .await;
     let address = |end: &Value| {
         let (host, port) = (end[0].as_str().unwrap(), end[1].as_u64().unwrap());
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        }
     };
     (address(&sockets["own"]), address(&sockets["server"]))
 }
 
 async fn create_holder(peer: &Peer, client: &str, path: &str, timeout: Duration) -> String {
-    let reply =
-        peer.command(json!({"do": "client", "client": client, "timeout": timeout.as_secs_f64()})).await;
+    let reply = peer
+        .command(json!({"do": "client", "client": client, "timeout": timeout.as_secs_f64()}))
+        .await;
     peer.create(client, client, "Lock", path, json!({})).await;
     peer.hold(client).await;
     reply["session"].as_str().unwrap().to_owned()
 }
 
-async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooKeeper, kind: SourceKind) {
+async fn assert_client_matches_socket(
+    console: &Console,
+    zookeeper: &PrivateZooKeeper,
+    kind: SourceKind,
+) {
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     let path = format!("/who-{}", zookeeper.port());
     let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
@@ -84,7 +122,12 @@ async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooK
     let detail = eventually("client, expiry and znode are known", TIMEOUT, async || {
         let detail = get_session(console, &id).await;
         let complete = |detail: &ClientSessionDetail| {
-            let ClientSessionBody { client_info: client, expires_in_ms, ephemerals, .. } = &detail.session;
+            let ClientSessionBody {
+                client_info: client,
+                expires_in_ms,
+                ephemerals,
+                ..
+            } = &detail.session;
             let all_replied = detail.sources.iter().all(|source| source.problem.is_none());
             client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && all_replied
         };
@@ -94,22 +137,38 @@ async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooK
         }
     })
     .await;
-    let ClientSessionBody { client_info: client, expires_in_ms, .. } = &detail.session;
+    let ClientSessionBody {
+        client_info: client,
+        expires_in_ms,
+        ..
+    } = &detail.session;
     assert_eq!(client.client.as_deref(), Some(client_address.as_str()));
     assert_eq!(client.server.as_deref(), Some(server.as_str()));
-    assert_eq!((client.timeout_ms, client.connected), (Some(4_000), Some(true)));
+    assert_eq!(
+        (client.timeout_ms, client.connected),
+        (Some(4_000), Some(true))
+    );
     assert!(client.last_operation.is_some(), "{client:?}");
     // The client pings every 1.3 s, and a tick takes 0.5 s.
     let remaining = expires_in_ms.expect("a standalone server reports the expiry");
     assert!(remaining <= 5_000, "{remaining}");
     assert_eq!(detail.sources.len(), 1);
-    assert_eq!((detail.sources[0].by, &detail.sources[0].problem), (kind, &None));
+    assert_eq!(
+        (detail.sources[0].by, &detail.sources[0].problem),
+        (kind, &None)
+    );
     assert_eq!(detail.sources[0].server, zookeeper.connect());
     assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
     let listed = get_sessions(console).await;
-    assert!(listed.iter().any(|listed| listed.session.to_string() == id), "{listed:?}");
+    assert!(
+        listed.iter().any(|listed| listed.session.to_string() == id),
+        "{listed:?}"
+    );
     let lock = console.lock(&path).await.expect("the lock");
-    assert_eq!(lock.lock.holders[0].client.as_deref(), Some(client_address.as_str()));
+    assert_eq!(
+        lock.lock.holders[0].client.as_deref(),
+        Some(client_address.as_str())
+    );
     assert!(lock.because.is_some_and(|because| because.len() > 20));
 }
 
@@ -121,18 +180,27 @@ async fn four_letter_words_report_client_address() {
 
 #[tokio::test]
 async fn netty_server_reports_client_address() {
-    let extra = vec!["serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned()];
+    let extra =
+        vec!["serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned()];
     assert_sources_match_socket(Options { extra, ..options() }).await;
 }
 
 #[tokio::test]
 async fn ipv6_server_reports_client_address() {
-    assert_sources_match_socket(Options { address: std::net::Ipv6Addr::LOCALHOST.into(), ..options() }).await;
+    assert_sources_match_socket(Options {
+        address: std::net::Ipv6Addr::LOCALHOST.into(),
+        ..options()
+    })
+    .await;
 }
 
 /// First with the AdminServer, then without.
 pub(crate) async fn assert_sources_match_socket(options: Options) {
-    let zookeeper = zookeeper::start(Options { admin_server: true, ..options }).await;
+    let zookeeper = zookeeper::start(Options {
+        admin_server: true,
+        ..options
+    })
+    .await;
     wait_for_admin_server(&zookeeper).await;
     let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     assert_client_matches_socket(&by_admin, &zookeeper, SourceKind::AdminServer).await;
@@ -148,14 +216,24 @@ async fn assert_four_letter_words_match_socket(zookeeper: &PrivateZooKeeper) {
 #[tokio::test]
 async fn lost_client_expires_when_predicted() {
     let extra = vec!["maxSessionTimeout=30000".to_owned()];
-    let zookeeper = zookeeper::start(Options { admin_server: true, extra, ..options() }).await;
-    let (paused, killed) = (Peer::kazoo(&zookeeper.connect()).await, Peer::kazoo(&zookeeper.connect()).await);
+    let zookeeper = zookeeper::start(Options {
+        admin_server: true,
+        extra,
+        ..options()
+    })
+    .await;
+    let (paused, killed) = (
+        Peer::kazoo(&zookeeper.connect()).await,
+        Peer::kazoo(&zookeeper.connect()).await,
+    );
     wait_for_admin_server(&zookeeper).await;
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
     eventually("the AdminServer is used", TIMEOUT, async || {
         let found = get_sources(&console).await;
-        let all = found.iter().all(|source| source.by == SourceKind::AdminServer);
+        let all = found
+            .iter()
+            .all(|source| source.by == SourceKind::AdminServer);
         if all { Ok(()) } else { Err(found) }
     })
     .await;
@@ -164,7 +242,9 @@ async fn lost_client_expires_when_predicted() {
     // The timeout is only known while the client is connected.
     for id in [&dead, &stopped] {
         eventually("the session timeout is known", TIMEOUT, async || {
-            let found = get_session(&console, id).await.map(|found| found.session.client_info);
+            let found = get_session(&console, id)
+                .await
+                .map(|found| found.session.client_info);
             found.as_ref().and_then(|peer| peer.timeout_ms).ok_or(found)
         })
         .await;
@@ -175,19 +255,29 @@ async fn lost_client_expires_when_predicted() {
     let (mut expires, mut remaining) = (None, u64::MAX);
     let limit = Instant::now() + 3 * SESSION_LIFETIME;
     let ended_at = loop {
-        assert!(Instant::now() < limit, "the session did not end; last: {expires:?}");
+        assert!(
+            Instant::now() < limit,
+            "the session did not end; last: {expires:?}"
+        );
         match get_session(&console, &dead).await {
             Some(found) if found.session.ephemerals == 0 => break zooscope::clock::now(),
             Some(found) if found.session.client_info.connected == Some(false) => {
                 assert_eq!(found.session.client_info.client, None);
                 let now = found.session.expires_in_ms.expect("the expiry is known");
                 // Each reply of the server corrects the prediction a little.
-                assert!(now <= remaining.saturating_add(2_000), "{remaining} ms, then {now} ms");
+                assert!(
+                    now <= remaining.saturating_add(2_000),
+                    "{remaining} ms, then {now} ms"
+                );
                 remaining = now;
                 expires = found.session.client_info.expires;
                 if let Some(stopped) = get_session(&console, &stopped).await {
                     let connected = stopped.session.client_info.connected;
-                    assert_ne!(connected, Some(false), "its connection is open: {stopped:?}");
+                    assert_ne!(
+                        connected,
+                        Some(false),
+                        "its connection is open: {stopped:?}"
+                    );
                 }
             }
             Some(_) => {}
@@ -197,7 +287,10 @@ async fn lost_client_expires_when_predicted() {
     };
     let expires = expires.expect("the expiry was known before the session ended");
     let difference = ended_at.0 - expires.0;
-    assert!((-2_000..=5_000).contains(&difference), "predicted {expires}, ended {ended_at}");
+    assert!(
+        (-2_000..=5_000).contains(&difference),
+        "predicted {expires}, ended {ended_at}"
+    );
     paused.resume();
 }
 
@@ -210,14 +303,28 @@ async fn disabled_commands_are_explained() {
     let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
     let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
         let detail = get_session(&console, &id).await.ok_or("no session")?;
-        let problem = detail.sources.first().and_then(|source| source.problem.clone());
-        let problem = problem.filter(|problem| problem.contains("cons")).ok_or("nothing")?;
+        let problem = detail
+            .sources
+            .first()
+            .and_then(|source| source.problem.clone());
+        let problem = problem
+            .filter(|problem| problem.contains("cons"))
+            .ok_or("nothing")?;
         Ok::<_, &str>((detail, problem))
     })
     .await;
-    assert_eq!(detail.session.client_info, zooscope_protocol::ClientInfo::default());
+    assert_eq!(
+        detail.session.client_info,
+        zooscope_protocol::ClientInfo::default()
+    );
     assert_eq!(detail.sources[0].by, SourceKind::Nothing);
-    for part in ["4lw.commands.whitelist=", "cons", "dump", "zoo.cfg", "admin.enableServer"] {
+    for part in [
+        "4lw.commands.whitelist=",
+        "cons",
+        "dump",
+        "zoo.cfg",
+        "admin.enableServer",
+    ] {
         assert!(problem.contains(part), "{problem}");
     }
 }
@@ -225,14 +332,22 @@ async fn disabled_commands_are_explained() {
 #[tokio::test]
 async fn admin_server_of_another_server_is_ignored() {
     let zookeeper = zookeeper::start(options()).await;
-    let other = zookeeper::start(Options { admin_server: true, ..options() }).await;
+    let other = zookeeper::start(Options {
+        admin_server: true,
+        ..options()
+    })
+    .await;
     // Both servers have the same host, and therefore the same AdminServer URL.
     wait_for_admin_server(&other).await;
     let connect = format!("{},{}", zookeeper.connect(), other.connect());
     let console = start_console(&connect, &admin_url(&other)).await;
     let sources = eventually("both servers have replied", TIMEOUT, async || {
         let sources = get_sources(&console).await;
-        if sources.iter().all(|source| source.by != SourceKind::Nothing) && !sources.is_empty() {
+        if sources
+            .iter()
+            .all(|source| source.by != SourceKind::Nothing)
+            && !sources.is_empty()
+        {
             Ok(sources)
         } else {
             Err(sources)
@@ -240,7 +355,10 @@ async fn admin_server_of_another_server_is_ignored() {
     })
     .await;
     let kinds: Vec<_> = sources.iter().map(|source| source.by).collect();
-    assert_eq!(kinds, [SourceKind::FourLetterWords, SourceKind::AdminServer]);
+    assert_eq!(
+        kinds,
+        [SourceKind::FourLetterWords, SourceKind::AdminServer]
+    );
 }
 
 #[tokio::test]
@@ -249,8 +367,11 @@ async fn servers_are_queried_only_on_demand() {
     let console = start_console(&zookeeper.connect(), "off").await;
     let request_count = async || {
         let text = console.metrics().await;
-        let line = text.lines().find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
-        line.and_then(|count| count.parse::<u64>().ok()).unwrap_or_else(|| panic!("{text}"))
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
+        line.and_then(|count| count.parse::<u64>().ok())
+            .unwrap_or_else(|| panic!("{text}"))
     };
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(request_count().await, 0);
@@ -260,35 +381,54 @@ async fn servers_are_queried_only_on_demand() {
     }
     // `cons` and `dump`, at most every five seconds.
     let (count, rounds) = (request_count().await, 1 + start.elapsed().as_secs() / 5);
-    assert!((2..=2 * rounds).contains(&count), "{count} requests in {:?}", start.elapsed());
+    assert!(
+        (2..=2 * rounds).contains(&count),
+        "{count} requests in {:?}",
+        start.elapsed()
+    );
 }
 
 #[tokio::test]
 async fn waiter_without_watch_is_reported() {
-    let zookeeper = zookeeper::start(Options { admin_server: true, ..options() }).await;
+    let zookeeper = zookeeper::start(Options {
+        admin_server: true,
+        ..options()
+    })
+    .await;
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     wait_for_admin_server(&zookeeper).await;
     for admin in [admin_url(&zookeeper), "off".to_owned()] {
         let console = start_console(&zookeeper.connect(), &admin).await;
-        let path = if admin == "off" { "/sleep-words" } else { "/sleep-admin" };
+        let path = if admin == "off" {
+            "/sleep-words"
+        } else {
+            "/sleep-admin"
+        };
         let name = path.trim_start_matches('/');
         let client = zookeeper::client(&zookeeper.connect()).await;
         create_holder(&peer, name, path, Duration::from_secs(4)).await;
         // A contender of kazoo that doesn't watch the one before it.
         let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
-        let contender = create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
+        let contender =
+            create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
         // And one that does.
         let waiter = format!("{name}-waiter");
         peer.create_client(&waiter, "Lock", path, json!({})).await;
         peer.start_acquiring(&waiter).await;
-        let found =
-            eventually("the contender without a watch is reported", Duration::from_secs(30), async || {
+        let found = eventually(
+            "the contender without a watch is reported",
+            Duration::from_secs(30),
+            async || {
                 let lock = console.lock(path).await;
                 let findings = lock.map(|lock| lock.lock.findings).unwrap_or_default();
-                let found = findings.iter().find(|finding| finding.code == "never_wakes").cloned();
+                let found = findings
+                    .iter()
+                    .find(|finding| finding.code == "never_wakes")
+                    .cloned();
                 found.ok_or(findings)
-            })
-            .await;
+            },
+        )
+        .await;
         assert_eq!(found.members.len(), 1, "{found:?}");
         assert_eq!(found.members[0].as_str(), contender, "{found:?}");
     }
@@ -296,12 +436,19 @@ async fn waiter_without_watch_is_reported() {
 
 #[tokio::test]
 async fn sessions_of_all_servers_are_merged() {
-    let ensemble = Ensemble::start(Options { admin_server: true, ..Ensemble::options() }).await;
+    let ensemble = Ensemble::start(Options {
+        admin_server: true,
+        ..Ensemble::options()
+    })
+    .await;
     for server in &ensemble.servers {
         wait_for_admin_server(server).await;
     }
     let admin = admin_url(&ensemble.servers[0]);
-    for (admin, kind) in [(admin.as_str(), SourceKind::AdminServer), ("off", SourceKind::FourLetterWords)] {
+    for (admin, kind) in [
+        (admin.as_str(), SourceKind::AdminServer),
+        ("off", SourceKind::FourLetterWords),
+    ] {
         let console = start_console(&ensemble.connect(), admin).await;
         let mut holders = Vec::new();
         for (index, server) in ensemble.servers.iter().enumerate() {
@@ -317,7 +464,8 @@ async fn sessions_of_all_servers_are_merged() {
             let detail = eventually("client and expiry are known", TIMEOUT, async || {
                 let detail = get_session(&console, id).await;
                 let complete = |detail: &ClientSessionDetail| {
-                    detail.session.client_info.client.is_some() && detail.session.expires_in_ms.is_some()
+                    detail.session.client_info.client.is_some()
+                        && detail.session.expires_in_ms.is_some()
                 };
                 detail.filter(complete).ok_or(())
             })
@@ -327,10 +475,17 @@ async fn sessions_of_all_servers_are_merged() {
                 (peer.client.as_ref(), peer.server.as_ref()),
                 (Some(client_address), Some(server_address))
             );
-            assert_eq!((peer.connected, peer.timeout_ms), (Some(true), Some(10_000)));
+            assert_eq!(
+                (peer.connected, peer.timeout_ms),
+                (Some(true), Some(10_000))
+            );
             let remaining = detail.session.expires_in_ms.unwrap_or_default();
             assert!((1_000..=11_500).contains(&remaining), "{remaining}");
-            assert!(detail.sources.iter().all(|source| source.by == kind), "{:?}", detail.sources);
+            assert!(
+                detail.sources.iter().all(|source| source.by == kind),
+                "{:?}",
+                detail.sources
+            );
         }
         if kind == SourceKind::FourLetterWords {
             assert_hanging_server_is_skipped(&console, &ensemble, &holders).await;
@@ -344,35 +499,74 @@ async fn assert_hanging_server_is_skipped(
     ensemble: &Ensemble,
     holders: &[(String, String, String, Peer)],
 ) {
-    let own = console.cluster_info().await.info.session.expect("a session").to_string();
+    let own = console
+        .cluster_info()
+        .await
+        .info
+        .session
+        .expect("a session")
+        .to_string();
     let console_server = eventually("the console's server is known", TIMEOUT, async || {
-        get_session(console, &own).await.and_then(|found| found.session.client_info.server).ok_or(())
+        get_session(console, &own)
+            .await
+            .and_then(|found| found.session.client_info.server)
+            .ok_or(())
     })
     .await;
     let mut paused = None;
     for server in &ensemble.servers {
-        let leads = server.four_letter_word("srvr").await.unwrap().contains("Mode: leader");
+        let leads = server
+            .four_letter_word("srvr")
+            .await
+            .unwrap()
+            .contains("Mode: leader");
         if !leads && server.connect() != console_server {
             paused = Some(server);
         }
     }
     let paused = paused.expect("one of two followers is not used by the console");
     paused.pause().unwrap();
-    let found = eventually("only the suspended server is missing", TIMEOUT, async || {
-        let start = Instant::now();
-        let found = get_sources(console).await;
-        assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
-        let unreachable = |source: &&SessionSource| source.by == SourceKind::Nothing;
-        let unreachable: Vec<_> =
-            found.iter().filter(unreachable).map(|source| source.server.clone()).collect();
-        if unreachable == [paused.connect()] { Ok(found) } else { Err(found) }
-    })
+    let found = eventually(
+        "only the suspended server is missing",
+        TIMEOUT,
+        async || {
+            let start = Instant::now();
+            let found = get_sources(console).await;
+            assert!(
+                start.elapsed() < Duration::from_secs(3),
+                "{:?}",
+                start.elapsed()
+            );
+            let unreachable = |source: &&SessionSource| source.by == SourceKind::Nothing;
+            let unreachable: Vec<_> = found
+                .iter()
+                .filter(unreachable)
+                .map(|source| source.server.clone())
+                .collect();
+            if unreachable == [paused.connect()] {
+                Ok(found)
+            } else {
+                Err(found)
+            }
+        },
+    )
     .await;
-    assert!(found.iter().any(|source| source.problem.is_some()), "{found:?}");
+    assert!(
+        found.iter().any(|source| source.problem.is_some()),
+        "{found:?}"
+    );
     for found in get_sessions(console).await {
-        let own = holders.iter().find(|(id, ..)| *id == found.session.to_string());
-        let Some((_, client, server, _)) = own else { continue };
-        assert_ne!(found.client_info.connected, Some(false), "its connection is unknown: {found:?}");
+        let own = holders
+            .iter()
+            .find(|(id, ..)| *id == found.session.to_string());
+        let Some((_, client, server, _)) = own else {
+            continue;
+        };
+        assert_ne!(
+            found.client_info.connected,
+            Some(false),
+            "its connection is unknown: {found:?}"
+        );
         if *server != paused.connect() {
             assert_eq!(found.client_info.client.as_ref(), Some(client));
         }
@@ -398,6 +592,11 @@ async fn invalid_session_queries_are_refused() {
         let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.text);
     }
-    let reply = console.get(&format!("/clusters/{CLUSTER}/sessions?q={}", encode_query("no such"))).await;
+    let reply = console
+        .get(&format!(
+            "/clusters/{CLUSTER}/sessions?q={}",
+            encode_query("no such")
+        ))
+        .await;
     assert_eq!(reply.json::<Vec<ClientSessionBody>>(), Vec::new());
 }

@@ -32,10 +32,21 @@ async fn zookeeper_of_debian_reports_sessions() {
 
 async fn assert_main_features_work(version: &str) {
     let base = Fixture::start_with(zookeeper::version(version), "").await;
-    let mut fixture = LockFixture { peer: base.kazoo().await, base };
-    let reply = fixture.base.zookeeper.four_letter_word("srvr").await.unwrap();
+    let mut fixture = LockFixture {
+        peer: base.kazoo().await,
+        base,
+    };
+    let reply = fixture
+        .base
+        .zookeeper
+        .four_letter_word("srvr")
+        .await
+        .unwrap();
     let running = reply.lines().next().unwrap();
-    assert!(version == "debian" || running.contains(version), "{running}");
+    assert!(
+        version == "debian" || running.contains(version),
+        "{running}"
+    );
     harness::print_line(running);
 
     assert_locks_work(&fixture).await;
@@ -45,25 +56,40 @@ async fn assert_main_features_work(version: &str) {
 }
 
 async fn assert_locks_work(fixture: &LockFixture) {
-    let names = fixture.queue_contenders("/lock", &["Lock"; 3], json!({})).await;
+    let names = fixture
+        .queue_contenders("/lock", &["Lock"; 3], json!({}))
+        .await;
     let lock = fixture.verified_lock("/lock").await;
     assert_eq!((lock.held_by, lock.blocked), (1, 2));
 
     fixture.hand_over(&names[0], &[&names[1]]).await;
-    fixture.wait_for_order("/lock", &[&names[1]], &[&names[2]]).await;
+    fixture
+        .wait_for_order("/lock", &[&names[1]], &[&names[2]])
+        .await;
 
-    fixture.force_release_down_the_queue("/released", "Lock").await;
+    fixture
+        .force_release_down_the_queue("/released", "Lock")
+        .await;
 }
 
 async fn assert_queues_work(fixture: &LockFixture) {
-    fixture.peer.create_client("queue", "Queue", "/queue", json!({})).await;
+    fixture
+        .peer
+        .create_client("queue", "Queue", "/queue", json!({}))
+        .await;
     for data in ["one", "two", "three"] {
         fixture.peer.put("queue", data).await;
     }
 
     let items = fixture.console().wait_for_items("/queue", 3).await;
-    fixture.console().execute_action(&requeue_action(&items[0])).await;
-    assert_eq!(fixture.take_items("queue", 3).await, ["two", "three", "one"]);
+    fixture
+        .console()
+        .execute_action(&requeue_action(&items[0]))
+        .await;
+    assert_eq!(
+        fixture.take_items("queue", 3).await,
+        ["two", "three", "one"]
+    );
 }
 
 async fn assert_mirror_survives_restart(fixture: &mut Fixture) {

@@ -18,21 +18,30 @@ pub(crate) struct Assets {
 
 impl Assets {
     pub(crate) fn new(directory: PathBuf) -> Self {
-        Self { directory, urls: BTreeMap::new() }
+        Self {
+            directory,
+            urls: BTreeMap::new(),
+        }
     }
 
     /// Writes a file as `<stem>-<hash>.<extension>`.
     pub(crate) fn add(&mut self, name: &str, content: &[u8]) -> Result<()> {
         let base = name.rsplit('/').next().unwrap_or(name);
-        let (stem, extension) = base.rsplit_once('.').with_context(|| format!("{name} has no extension"))?;
-        let file = format!("{stem}-{}.{extension}", files::hex(&Sha256::digest(content)[..8]));
+        let (stem, extension) = base
+            .rsplit_once('.')
+            .with_context(|| format!("{name} has no extension"))?;
+        let file = format!(
+            "{stem}-{}.{extension}",
+            files::hex(&Sha256::digest(content)[..8])
+        );
         self.write(name, &file, content)
     }
 
     pub(crate) fn write(&mut self, name: &str, file: &str, content: &[u8]) -> Result<()> {
         let path = self.directory.join(file);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+            fs::create_dir_all(parent)
+                .with_context(|| format!("cannot create {}", parent.display()))?;
         }
         fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
         if self.urls.insert(name.to_owned(), file.to_owned()).is_some() {
@@ -46,9 +55,15 @@ impl Assets {
         let mut filled = String::with_capacity(text.len());
         let mut rest = text;
         while let Some((before, after)) = rest.split_once("{{") {
-            let (name, after) = after.split_once("}}").context("a placeholder is not closed")?;
+            let (name, after) = after
+                .split_once("}}")
+                .context("a placeholder is not closed")?;
             filled.push_str(before);
-            filled.push_str(self.urls.get(name).with_context(|| format!("there is no asset {name}"))?);
+            filled.push_str(
+                self.urls
+                    .get(name)
+                    .with_context(|| format!("there is no asset {name}"))?,
+            );
             rest = after;
         }
         filled.push_str(rest);
@@ -78,7 +93,10 @@ fn strip_comments(sheet: &str) -> Result<String> {
     let mut rest = sheet;
     while let Some((before, comment)) = rest.split_once("/*") {
         text.push_str(before);
-        rest = comment.split_once("*/").context("a comment is not closed")?.1;
+        rest = comment
+            .split_once("*/")
+            .context("a comment is not closed")?
+            .1;
     }
     text.push_str(rest);
     Ok(text)
@@ -90,13 +108,17 @@ mod tests {
 
     fn assets() -> Assets {
         let mut assets = Assets::new(PathBuf::from("unused"));
-        assets.urls.insert("site.css".to_owned(), "/assets/site-1.css".to_owned());
+        assets
+            .urls
+            .insert("site.css".to_owned(), "/assets/site-1.css".to_owned());
         assets
     }
 
     #[test]
     fn placeholders_become_urls() {
-        let filled = assets().fill_placeholders("a {{site.css}} b {{site.css}}").expect("known");
+        let filled = assets()
+            .fill_placeholders("a {{site.css}} b {{site.css}}")
+            .expect("known");
         assert_eq!(filled, "a /assets/site-1.css b /assets/site-1.css");
     }
 
@@ -108,7 +130,10 @@ mod tests {
 
     #[test]
     fn comments_are_removed() {
-        assert_eq!(strip_comments("a /* b */ c /**/d").expect("closed"), "a  c d");
+        assert_eq!(
+            strip_comments("a /* b */ c /**/d").expect("closed"),
+            "a  c d"
+        );
         assert!(strip_comments("a /* b").is_err());
     }
 }

@@ -22,11 +22,15 @@ pub(crate) fn read_text(path: &Path) -> Result<String> {
 pub(crate) fn list_files(directory: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     if directory.is_dir() {
-        for entry in
-            fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))?
+        for entry in fs::read_dir(directory)
+            .with_context(|| format!("cannot list {}", directory.display()))?
         {
             let path = entry?.path();
-            if path.is_dir() { files.extend(list_files(&path)?) } else { files.push(path) }
+            if path.is_dir() {
+                files.extend(list_files(&path)?)
+            } else {
+                files.push(path)
+            }
         }
     }
     files.sort();
@@ -36,12 +40,16 @@ pub(crate) fn list_files(directory: &Path) -> Result<Vec<PathBuf>> {
 /// The path below `directory`, with `/` on every system.
 pub(crate) fn relative_name(directory: &Path, path: &Path) -> Result<String> {
     let segments = path.strip_prefix(directory)?.components();
-    Ok(segments.map(|segment| segment.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/"))
+    Ok(segments
+        .map(|segment| segment.as_os_str().to_string_lossy())
+        .collect::<Vec<_>>()
+        .join("/"))
 }
 
 pub(crate) fn remove_directory(directory: &Path) -> Result<()> {
     if directory.exists() {
-        fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
+        fs::remove_dir_all(directory)
+            .with_context(|| format!("cannot remove {}", directory.display()))?;
     }
     Ok(())
 }
@@ -51,7 +59,10 @@ pub(crate) fn hash_inputs(program: &Path, sources: &Path, release: bool) -> Resu
     let mut hasher = Sha256::new();
     hasher.update([u8::from(release)]);
     let bundler = std::env::current_exe().context("cannot find the path of the bundler")?;
-    for path in [bundler, program.to_path_buf()].into_iter().chain(list_files(sources)?) {
+    for path in [bundler, program.to_path_buf()]
+        .into_iter()
+        .chain(list_files(sources)?)
+    {
         let content = read(&path)?;
         hasher.update(path.to_string_lossy().as_bytes());
         hasher.update((content.len() as u64).to_le_bytes());
@@ -78,7 +89,10 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
         let content = read(&path)?;
         sizes.plain += content.len();
         // Fonts are compressed already.
-        if path.extension().is_some_and(|extension| extension == "woff2") {
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "woff2")
+        {
             sizes.brotli += content.len();
             continue;
         }
@@ -87,7 +101,8 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
         for (extension, compressed) in [("br", brotli), ("gz", gzip(&content, release)?)] {
             if compressed.len() < content.len() {
                 let copy = PathBuf::from(format!("{}.{extension}", path.display()));
-                fs::write(&copy, compressed).with_context(|| format!("cannot write {}", copy.display()))?;
+                fs::write(&copy, compressed)
+                    .with_context(|| format!("cannot write {}", copy.display()))?;
             }
         }
     }
@@ -102,12 +117,17 @@ fn brotli(content: &[u8], release: bool) -> Result<Vec<u8>> {
         ..BrotliEncoderParams::default()
     };
     let mut compressed = Vec::new();
-    brotli::BrotliCompress(&mut &content[..], &mut compressed, &parameters).context("brotli failed")?;
+    brotli::BrotliCompress(&mut &content[..], &mut compressed, &parameters)
+        .context("brotli failed")?;
     Ok(compressed)
 }
 
 fn gzip(content: &[u8], release: bool) -> Result<Vec<u8>> {
-    let level = if release { Compression::best() } else { Compression::fast() };
+    let level = if release {
+        Compression::best()
+    } else {
+        Compression::fast()
+    };
     let mut encoder = GzEncoder::new(Vec::new(), level);
     encoder.write_all(content).context("gzip failed")?;
     encoder.finish().context("gzip failed")

@@ -30,7 +30,9 @@ fn main() -> Result<()> {
 
     let program = wasm::compile(&workspace, release)?;
     let inputs = files::hash_inputs(&program, &sources, release)?;
-    if site.join("index.html").is_file() && fs::read_to_string(&stamp).is_ok_and(|old| old == inputs) {
+    if site.join("index.html").is_file()
+        && fs::read_to_string(&stamp).is_ok_and(|old| old == inputs)
+    {
         println!("{} is up to date", site.display());
         return Ok(());
     }
@@ -39,10 +41,16 @@ fn main() -> Result<()> {
 
     let next = workspace.target.join("site.next");
     files::remove_directory(&next)?;
-    write_site(&program, &sources, &next, &workspace.target.join("site.bindings"))?;
+    write_site(
+        &program,
+        &sources,
+        &next,
+        &workspace.target.join("site.bindings"),
+    )?;
     let sizes = files::write_compressed_copies(&next, release)?;
     files::remove_directory(&site)?;
-    fs::rename(&next, &site).with_context(|| format!("cannot move the site to {}", site.display()))?;
+    fs::rename(&next, &site)
+        .with_context(|| format!("cannot move the site to {}", site.display()))?;
     fs::write(&stamp, inputs).with_context(|| format!("cannot write {}", stamp.display()))?;
 
     println!(
@@ -62,7 +70,10 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
         assets.add(&files::relative_name(sources, &path)?, &files::read(&path)?)?;
     }
     assets.add("favicon.svg", &files::read(&sources.join("favicon.svg"))?)?;
-    assets.add("site.css", assets.join_style_sheets(&sources.join("css"))?.as_bytes())?;
+    assets.add(
+        "site.css",
+        assets.join_style_sheets(&sources.join("css"))?.as_bytes(),
+    )?;
 
     wasm::generate_bindings(program, bindings)?;
     assets.add("site.wasm", &files::read(&bindings.join("site_bg.wasm"))?)?;
@@ -79,7 +90,9 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
     }
     let index = assets.fill_placeholders(&files::read_text(&sources.join("index.html"))?)?;
     if index.contains("style=") || index.contains("<style") {
-        bail!("assets/index.html contains inline styles, which the content security policy forbids");
+        bail!(
+            "assets/index.html contains inline styles, which the content security policy forbids"
+        );
     }
     fs::write(site.join("index.html"), index).context("cannot write index.html")
 }

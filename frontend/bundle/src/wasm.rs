@@ -20,7 +20,9 @@ pub(crate) struct Workspace {
 fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Flags for the native build (coverage, sanitizers) would break the WebAssembly build.
-    command.env_remove("CARGO_ENCODED_RUSTFLAGS").env_remove("RUSTFLAGS");
+    command
+        .env_remove("CARGO_ENCODED_RUSTFLAGS")
+        .env_remove("RUSTFLAGS");
     command
 }
 
@@ -42,36 +44,70 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
         .output()
         .context("cannot start cargo metadata")?;
     if !output.status.success() {
-        bail!("cargo metadata failed: {}", String::from_utf8_lossy(&output.stderr));
+        bail!(
+            "cargo metadata failed: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let directory = |key: &str| -> Result<PathBuf> {
-        let text = metadata[key].as_str().with_context(|| format!("cargo metadata returned no {key}"))?;
+        let text = metadata[key]
+            .as_str()
+            .with_context(|| format!("cargo metadata returned no {key}"))?;
         Ok(PathBuf::from(text))
     };
-    Ok(Workspace { root: directory("workspace_root")?, target: directory("target_directory")? })
+    Ok(Workspace {
+        root: directory("workspace_root")?,
+        target: directory("target_directory")?,
+    })
 }
 
 /// Compiles the site and returns the path of the program.
 pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
-    let (profile, directory) = if release { ("small", "small") } else { ("dev", "debug") };
+    let (profile, directory) = if release {
+        ("small", "small")
+    } else {
+        ("dev", "debug")
+    };
     let status = cargo()
         .current_dir(&workspace.root)
         .env("CARGO_ENCODED_RUSTFLAGS", rustflags(&workspace.root))
-        .args(["rustc", "--package", PACKAGE, "--bin", PACKAGE, "--target", TARGET, "--profile", profile])
+        .args([
+            "rustc",
+            "--package",
+            PACKAGE,
+            "--bin",
+            PACKAGE,
+            "--target",
+            TARGET,
+            "--profile",
+            profile,
+        ])
         .status()
         .context("cannot start cargo rustc")?;
     if !status.success() {
         bail!("the site does not compile");
     }
-    Ok(workspace.target.join(TARGET).join(directory).join(format!("{PACKAGE}.wasm")))
+    Ok(workspace
+        .target
+        .join(TARGET)
+        .join(directory)
+        .join(format!("{PACKAGE}.wasm")))
 }
 
 /// Writes `site.js`, `site_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
 pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> {
     files::remove_directory(directory)?;
     let mut bindgen = Bindgen::new();
-    bindgen.input_path(program).out_name("site").typescript(false);
-    bindgen.remove_name_section(true).remove_producers_section(true);
-    bindgen.web(true)?.generate(directory).context("wasm-bindgen failed")
+    bindgen
+        .input_path(program)
+        .out_name("site")
+        .typescript(false);
+    bindgen
+        .remove_name_section(true)
+        .remove_producers_section(true);
+    bindgen
+        .web(true)?
+        .generate(directory)
+        .context("wasm-bindgen failed")
 }

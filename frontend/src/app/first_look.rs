@@ -10,7 +10,10 @@ use crate::state::CurrentUser;
 pub(crate) fn FirstLookBanner() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let is_open = RwSignal::new(false);
-    let is_plain = window().location().protocol().is_ok_and(|protocol| protocol == "http:");
+    let is_plain = window()
+        .location()
+        .protocol()
+        .is_ok_and(|protocol| protocol == "http:");
     let banner = move || {
         view! {
             <section class="page-banner" aria-label="Access" data-testid="first-look">
@@ -25,7 +28,10 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
             {when(move || is_open.get(), move || steps_dialog(is_open))}
         }
     };
-    when(move || user.with(|user| user.mode) == Some(AuthMode::Key), banner)
+    when(
+        move || user.with(|user| user.mode) == Some(AuthMode::Key),
+        banner,
+    )
 }
 
 fn steps_dialog(is_open: RwSignal<bool>) -> AnyView {

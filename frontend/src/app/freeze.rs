@@ -40,8 +40,16 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
 
 pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let title = if on { "Stop all actions" } else { "Resume actions" };
-    let body = if on { text::FREEZE_BODY } else { "All users can execute actions again." };
+    let title = if on {
+        "Stop all actions"
+    } else {
+        "Resume actions"
+    };
+    let body = if on {
+        text::FREEZE_BODY
+    } else {
+        "All users can execute actions again."
+    };
     let reason = RwSignal::new(String::new());
     let submission = Submission::default();
     let close = move || freeze_dialog_state.set(None);
@@ -51,7 +59,10 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
         if missing() {
             return;
         }
-        let body = FreezeBody { on, reason: reason.get_untracked().trim().to_owned() };
+        let body = FreezeBody {
+            on,
+            reason: reason.get_untracked().trim().to_owned(),
+        };
         submission.send(async move {
             user.set_session(api::freeze(&body).await?);
             close();

@@ -24,11 +24,16 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let view = use_view(|| View::Overview);
     let count = move |read: fn(&Overview) -> Badge| {
         Memo::new(move |_| {
-            if view.is_ready() && cluster.has_evidence.get() { view.read(read).flatten() } else { None }
+            if view.is_ready() && cluster.has_evidence.get() {
+                view.read(read).flatten()
+            } else {
+                None
+            }
         })
     };
     let locks = count(|overview| Some((format_number(u64::from(overview.locks)), Level::Ok, None)));
-    let queues = count(|overview| Some((format_number(u64::from(overview.queues)), Level::Ok, None)));
+    let queues =
+        count(|overview| Some((format_number(u64::from(overview.queues)), Level::Ok, None)));
     let deadlocks = count(|overview| match overview.deadlocks.len() {
         0 => None,
         count => {
@@ -40,7 +45,11 @@ pub(crate) fn Sidebar() -> impl IntoView {
         0 => None,
         count => {
             let requests = text::many(count as u64, "request waits", "requests wait");
-            Some((count.to_string(), Level::Watch, Some(format!("{requests} for you"))))
+            Some((
+                count.to_string(),
+                Level::Watch,
+                Some(format!("{requests} for you")),
+            ))
         }
     });
     let none = count(|_| None);
@@ -80,11 +89,25 @@ pub(crate) fn Sidebar() -> impl IntoView {
         let count = cluster.info.read().as_ref()?.znodes;
         is_live.then(|| text::many(count, "znode", "znodes"))
     };
-    let server = move || cluster.info.read().as_ref().and_then(|info| info.server_version.clone());
-    let version = move || stream.server.read().as_ref().map(|server| format!("Zooscope {}", server.version));
+    let server = move || {
+        cluster
+            .info
+            .read()
+            .as_ref()
+            .and_then(|info| info.server_version.clone())
+    };
+    let version = move || {
+        stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| format!("Zooscope {}", server.version))
+    };
     let is_under_more = move || {
         let main_pages = [Page::Overview, Page::Locks, Page::Queues, Page::Waits];
-        current.get().is_some_and(|page| !main_pages.contains(&page))
+        current
+            .get()
+            .is_some_and(|page| !main_pages.contains(&page))
     };
     view! {
         <aside class="rail" aria-label="Zooscope">

@@ -22,16 +22,27 @@ struct Outage {
 pub(crate) fn OutageBanner() -> impl IntoView {
     let (stream, cluster) = (expect_context::<Stream>(), expect_context::<ClusterState>());
     let outage = Memo::new(move |_| match stream.connection.get() {
-        ConnectionState::Offline => console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE),
-        ConnectionState::Lost => console_outage(stream, "The console is unreachable", text::LOST_CAUSE),
+        ConnectionState::Offline => {
+            console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE)
+        }
+        ConnectionState::Lost => {
+            console_outage(stream, "The console is unreachable", text::LOST_CAUSE)
+        }
         ConnectionState::Connecting => None,
-        ConnectionState::Open => zookeeper_outage(cluster.info.read().as_ref()?, stream.clock.present()),
+        ConnectionState::Open => {
+            zookeeper_outage(cluster.info.read().as_ref()?, stream.clock.present())
+        }
     });
     // Screen readers announce the title again whenever it is redrawn.
     let title = Memo::new(move |_| outage.read().as_ref().map(|outage| outage.title));
 
     let details = move || {
-        let Outage { address, cause, since, .. } = outage.get()?;
+        let Outage {
+            address,
+            cause,
+            since,
+            ..
+        } = outage.get()?;
         let last_known = (!cluster.unavailable.get()).then_some(text::LAST_KNOWN_STATE);
         Some(view! {
             " · " <span class="mono">{address}</span>
@@ -92,5 +103,10 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };
     let cause = text::as_sentence(info.error.as_deref().unwrap_or(usual_cause));
-    Some(Outage { title, address: info.connect.clone(), cause, since: info.since })
+    Some(Outage {
+        title,
+        address: info.connect.clone(),
+        cause,
+        since: info.since,
+    })
 }

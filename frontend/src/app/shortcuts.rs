@@ -8,14 +8,22 @@ use crate::components::{dialog_head, focus_next_row, focused_row, modal};
 use crate::router::{PAGES, Router};
 use crate::state::{History, Theme};
 
-pub(crate) fn listen(router: Router, history: History, help: RwSignal<bool>, theme: RwSignal<Theme>) {
+pub(crate) fn listen(
+    router: Router,
+    history: History,
+    help: RwSignal<bool>,
+    theme: RwSignal<Theme>,
+) {
     let g_pressed = StoredValue::new(false);
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
         let after_g = g_pressed.get_value();
         g_pressed.set_value(false);
         // Many keyboards need AltGr for brackets.
         let with_modifier = has_modifier(&event) && !event.get_modifier_state("AltGraph");
-        let is_typing = is_on(&event, "input:not([type=range]), textarea, select, [contenteditable]");
+        let is_typing = is_on(
+            &event,
+            "input:not([type=range]), textarea, select, [contenteditable]",
+        );
         if event.default_prevented() || with_modifier || is_typing || open_dialog().is_some() {
             return;
         }
@@ -30,7 +38,9 @@ pub(crate) fn listen(router: Router, history: History, help: RwSignal<bool>, the
             "l" | "L" => handled = history.leave(),
             "j" => handled = focus_next_row(true),
             "k" => handled = focus_next_row(false),
-            " " if !is_on(&event, "button, a, [role=treeitem]") => handled = click_shortcut_target("Space"),
+            " " if !is_on(&event, "button, a, [role=treeitem]") => {
+                handled = click_shortcut_target("Space")
+            }
             key @ ("." | "e" | "/" | "n" | "Escape") => handled = click_shortcut_target(key),
             _ => handled = false,
         }
@@ -41,20 +51,29 @@ pub(crate) fn listen(router: Router, history: History, help: RwSignal<bool>, the
 }
 
 fn open_page_for(router: Router, key: &str) -> bool {
-    let page = PAGES.iter().find(|(known, ..)| *known == key).map(|(_, page, _)| page.clone());
+    let page = PAGES
+        .iter()
+        .find(|(known, ..)| *known == key)
+        .map(|(_, page, _)| page.clone());
     page.map(|page| router.open_page(page)).is_some()
 }
 
 fn is_on(event: &web_sys::KeyboardEvent, selector: &str) -> bool {
-    let element = event.target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
+    let element = event
+        .target()
+        .and_then(|target| target.dyn_into::<web_sys::Element>().ok());
     element.is_some_and(|element| element.matches(selector).unwrap_or(false))
 }
 
 /// Focuses the field or clicks the button with this `data-key`. The main action of the focused row comes first.
 fn click_shortcut_target(key: &str) -> bool {
     let selector = format!("[data-key='{key}']");
-    let in_row = focused_row().filter(|_| key == ".").and_then(|row| row.query_selector(&selector).ok()?);
-    let Some(element) = in_row.or_else(|| find_element(&selector)) else { return false };
+    let in_row = focused_row()
+        .filter(|_| key == ".")
+        .and_then(|row| row.query_selector(&selector).ok()?);
+    let Some(element) = in_row.or_else(|| find_element(&selector)) else {
+        return false;
+    };
     if let Some(input) = element.dyn_ref::<web_sys::HtmlInputElement>() {
         let _ = input.focus();
         input.select();
@@ -83,10 +102,16 @@ const SHORTCUTS: [(&str, &str); 14] = [
 ];
 
 pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
-    let pages = PAGES.iter().map(|(key, _, name)| (format!("g {key}"), *name));
-    let others = SHORTCUTS.into_iter().map(|(keys, action)| (keys.to_owned(), action));
+    let pages = PAGES
+        .iter()
+        .map(|(key, _, name)| (format!("g {key}"), *name));
+    let others = SHORTCUTS
+        .into_iter()
+        .map(|(keys, action)| (keys.to_owned(), action));
     let row = |(keys, action): (String, &'static str)| {
-        let keys = keys.split_whitespace().map(|key| view! { <kbd>{key.to_owned()}</kbd> " " });
+        let keys = keys
+            .split_whitespace()
+            .map(|key| view! { <kbd>{key.to_owned()}</kbd> " " });
         view! { <dt>{keys.collect_view()}</dt><dd>{action}</dd> }
     };
     let content = view! {
@@ -95,5 +120,11 @@ pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
             <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl>
         </div>
     };
-    modal("help", "Keyboard shortcuts", "keys-sheet", move || open.set(false), content)
+    modal(
+        "help",
+        "Keyboard shortcuts",
+        "keys-sheet",
+        move || open.set(false),
+        content,
+    )
 }

@@ -8,8 +8,8 @@ use zooscope_protocol::history::Incident;
 
 use crate::browser::scoped_timeout;
 use crate::components::{
-    Icon, dynamic, icon_button, latest, level_mark, level_of, local_and_utc, option_control, short_time,
-    time_axis, time_chart,
+    Icon, dynamic, icon_button, latest, level_mark, level_of, local_and_utc, option_control,
+    short_time, time_axis, time_chart,
 };
 use crate::router::{Page, Router, SPAN};
 use crate::state::{CHART_SPANS, History, Stream, utc_offset_minutes};
@@ -62,7 +62,10 @@ fn live_button() -> AnyView {
 }
 
 fn time_bar() -> AnyView {
-    let (history, clock) = (expect_context::<History>(), expect_context::<Stream>().clock);
+    let (history, clock) = (
+        expect_context::<History>(),
+        expect_context::<Stream>().clock,
+    );
     let dragged = RwSignal::new(None::<Timestamp>);
     Effect::new(move || {
         let Some(at) = dragged.get() else { return };
@@ -102,18 +105,32 @@ fn scrubber(
     let position = move || history.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
         let axis = history.axis();
-        let total = history.map.with(|map| map.as_ref().map(|map| total_shape(&map.total)));
+        let total = history
+            .map
+            .with(|map| map.as_ref().map(|map| total_shape(&map.total)));
         let incidents = history.incidents.with(|incidents| {
             let sides = |incident: &Incident| {
                 let start = axis.position(incident.since);
-                (start, axis.position(incident.until.unwrap_or(axis.to)).max(start + 2.0))
+                (
+                    start,
+                    axis.position(incident.until.unwrap_or(axis.to))
+                        .max(start + 2.0),
+                )
             };
             let is_visible = |incident: &&Incident| {
                 incident.since < axis.to && incident.until.is_none_or(|until| until > axis.from)
             };
-            incidents.iter().filter(is_visible).map(sides).map(frame).collect::<String>()
+            incidents
+                .iter()
+                .filter(is_visible)
+                .map(sides)
+                .map(frame)
+                .collect::<String>()
         });
-        [("incident", incidents)].into_iter().chain(total).collect::<Vec<Shape>>()
+        [("incident", incidents)]
+            .into_iter()
+            .chain(total)
+            .collect::<Vec<Shape>>()
     };
     let marks = move || vec![("cursor", frame((position(), position())))];
     let gaps = move || gap_sides(history.axis(), &history.gaps());
@@ -153,10 +170,15 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
         };
         return Some(note.into_any());
     }
-    let is_current =
-        |incident: &&Incident| incident.since <= at && incident.until.is_none_or(|until| at < until);
+    let is_current = |incident: &&Incident| {
+        incident.since <= at && incident.until.is_none_or(|until| at < until)
+    };
     let incident = history.incidents.with(|incidents| {
-        incidents.iter().filter(is_current).max_by_key(|incident| incident.severity).cloned()
+        incidents
+            .iter()
+            .filter(is_current)
+            .max_by_key(|incident| incident.severity)
+            .cloned()
     })?;
     let subject = incident.about.path().map(ToString::to_string);
     let note = view! {

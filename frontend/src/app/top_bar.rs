@@ -28,10 +28,20 @@ pub(crate) fn TopBar(
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
     let read_only = Memo::new(move |_| {
-        if stream.server.read().as_ref().is_some_and(|server| server.read_only) {
+        if stream
+            .server
+            .read()
+            .as_ref()
+            .is_some_and(|server| server.read_only)
+        {
             return Some("Read-only mode: actions are disabled.");
         }
-        cluster.info.read().as_ref()?.is_keeper().then_some(notice::KEEPER_ACTIONS)
+        cluster
+            .info
+            .read()
+            .as_ref()?
+            .is_keeper()
+            .then_some(notice::KEEPER_ACTIONS)
     });
     view! {
         <header class="bar">
@@ -72,13 +82,21 @@ fn FallbackButton() -> impl IntoView {
 
     dynamic(move || {
         let cause = cause.get()?;
-        let (explanation, is_keeper) = (notice::fallback_cause(cause), cause == FallbackCause::Keeper);
+        let (explanation, is_keeper) = (
+            notice::fallback_cause(cause),
+            cause == FallbackCause::Keeper,
+        );
         let dialog = move || {
             let content = view! {
                 <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
                 <p>"The last scan is " {scan_age()} " old. " {is_keeper.then_some(notice::KEEPER_ACTIONS)}</p>
             };
-            card_dialog("Periodic scans", "fallback-dialog", move || is_open.set(false), content)
+            card_dialog(
+                "Periodic scans",
+                "fallback-dialog",
+                move || is_open.set(false),
+                content,
+            )
         };
         Some(view! {
             <button type="button" class="chip fallback" title=explanation data-testid="fallback" on:click=move |_| is_open.set(true)>
@@ -152,11 +170,19 @@ fn ClusterSelect() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let router = expect_context::<Router>();
     let names = Memo::new(move |_| {
-        stream.server.read().as_ref().map(|server| server.clusters.clone()).unwrap_or_default()
+        stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| server.clusters.clone())
+            .unwrap_or_default()
     });
     let choose = move |event: web_sys::Event| {
         let page = router.route_untracked().map(|route| route.page.list_page());
-        router.navigate(Route::new(&event_target_value(&event), page.unwrap_or(Page::Overview)));
+        router.navigate(Route::new(
+            &event_target_value(&event),
+            page.unwrap_or(Page::Overview),
+        ));
     };
     dynamic(move || {
         let names = names.get();
@@ -189,9 +215,9 @@ fn ConnectionIndicator() -> impl IntoView {
         | ConnectionStatus::Scanning(..) => "state busy",
         ConnectionStatus::Past { .. } => "state",
         ConnectionStatus::Stale(_) | ConnectionStatus::ReadOnly => "state warn",
-        ConnectionStatus::Offline | ConnectionStatus::Disconnected(_) | ConnectionStatus::Failed(_) => {
-            "state critical"
-        }
+        ConnectionStatus::Offline
+        | ConnectionStatus::Disconnected(_)
+        | ConnectionStatus::Failed(_) => "state critical",
     };
     let hint = move || {
         let mut description = cluster.status.get().description();
@@ -231,10 +257,20 @@ fn GlobalSearch() -> impl IntoView {
             Some(view(query))
         })
     };
-    let locks = search(|query| View::Locks { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND });
-    let queues =
-        search(|query| View::Queues { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND });
-    let sessions = search(|query| View::Sessions { query, limit: MAX_RESULTS_PER_KIND });
+    let locks = search(|query| View::Locks {
+        query,
+        sort: Default::default(),
+        limit: MAX_RESULTS_PER_KIND,
+    });
+    let queues = search(|query| View::Queues {
+        query,
+        sort: Default::default(),
+        limit: MAX_RESULTS_PER_KIND,
+    });
+    let sessions = search(|query| View::Sessions {
+        query,
+        limit: MAX_RESULTS_PER_KIND,
+    });
     let znodes = ZnodeSearch::follow(
         move || (router.cluster(), query.read().trim().to_owned()),
         MAX_RESULTS_PER_KIND as usize,
@@ -245,23 +281,52 @@ fn GlobalSearch() -> impl IntoView {
             return Vec::new();
         }
         let mut results: Vec<(Page, String, &'static str)> = Vec::new();
-        let lock = |lock: &Lock| (Page::Lock(lock.path.to_string()), lock.path.to_string(), "Locks");
+        let lock = |lock: &Lock| {
+            (
+                Page::Lock(lock.path.to_string()),
+                lock.path.to_string(),
+                "Locks",
+            )
+        };
         locks.read(|list: &LockList| results.extend(list.rows.iter().map(lock)));
-        let queue = |queue: &Queue| (Page::Queue(queue.path.to_string()), queue.path.to_string(), "Queues");
+        let queue = |queue: &Queue| {
+            (
+                Page::Queue(queue.path.to_string()),
+                queue.path.to_string(),
+                "Queues",
+            )
+        };
         queues.read(|list: &QueueList| results.extend(list.rows.iter().map(queue)));
-        results.retain(|(_, path, _)| !text.starts_with('/') || path.to_lowercase().contains(&text));
+        results
+            .retain(|(_, path, _)| !text.starts_with('/') || path.to_lowercase().contains(&text));
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
         sessions.read(|list: &SessionList| {
             results.extend(list.rows.iter().filter_map(|session| {
                 let id = session.session.to_string();
-                let parts = [Some(&id), session.identity.as_ref(), session.client_info.client.as_ref()];
-                let line = parts.into_iter().flatten().cloned().collect::<Vec<_>>().join(" · ");
-                line.to_lowercase().contains(&text).then_some((Page::Session(id), line, "Sessions"))
+                let parts = [
+                    Some(&id),
+                    session.identity.as_ref(),
+                    session.client_info.client.as_ref(),
+                ];
+                let line = parts
+                    .into_iter()
+                    .flatten()
+                    .cloned()
+                    .collect::<Vec<_>>()
+                    .join(" · ");
+                line.to_lowercase()
+                    .contains(&text)
+                    .then_some((Page::Session(id), line, "Sessions"))
             }));
         });
         let found = znodes.found.read();
-        let znode =
-            |found: &SearchMatch| (Page::Tree(Some(found.path.to_string())), found.path.to_string(), "Tree");
+        let znode = |found: &SearchMatch| {
+            (
+                Page::Tree(Some(found.path.to_string())),
+                found.path.to_string(),
+                "Tree",
+            )
+        };
         results.extend(found.items.iter().map(znode));
         if !found.items.is_empty() {
             results.push((Page::Search, "All results".to_owned(), "Search"));
@@ -276,9 +341,16 @@ fn GlobalSearch() -> impl IntoView {
         }
     };
     let open_result = move |index: usize| {
-        let page = results.read_untracked().get(index).map(|(page, ..)| page.clone());
+        let page = results
+            .read_untracked()
+            .get(index)
+            .map(|(page, ..)| page.clone());
         if let Some((page, route)) = page.zip(router.route_untracked()) {
-            let text = if page == Page::Search { query.get_untracked() } else { String::new() };
+            let text = if page == Page::Search {
+                query.get_untracked()
+            } else {
+                String::new()
+            };
             close();
             router.navigate(route.link(page).with("q", text.trim()));
         }
@@ -286,7 +358,9 @@ fn GlobalSearch() -> impl IntoView {
     let handle_key = move |event: web_sys::KeyboardEvent| {
         let count = results.with_untracked(Vec::len);
         match event.key().as_str() {
-            "ArrowDown" => selected.update(|index| *index = (*index + 1).min(count.saturating_sub(1))),
+            "ArrowDown" => {
+                selected.update(|index| *index = (*index + 1).min(count.saturating_sub(1)))
+            }
             "ArrowUp" => selected.update(|index| *index = index.saturating_sub(1)),
             "Enter" => open_result(selected.get_untracked()),
             "Escape" => close(),
@@ -317,7 +391,12 @@ fn GlobalSearch() -> impl IntoView {
                 </li>
             }
         };
-        results.get().into_iter().enumerate().map(row).collect_view()
+        results
+            .get()
+            .into_iter()
+            .enumerate()
+            .map(row)
+            .collect_view()
     };
     let cluster = expect_context::<ClusterState>();
     let no_results = move || match znodes.error.get() {

@@ -8,7 +8,9 @@ use zooscope_protocol::api::{SignInSession, UserBody};
 use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
-use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when};
+use crate::components::{
+    Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when,
+};
 use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
 use crate::state::{CurrentUser, Toasts};
@@ -58,7 +60,12 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let label = move || user.with(|session| format!("{} {}", session.name, session.role));
     let menu = move || {
         let session = user.session().filter(|_| open.get())?;
-        Some(menu_panel(&session, open, [step_up_open, sessions_open], freeze_dialog_state))
+        Some(menu_panel(
+            &session,
+            open,
+            [step_up_open, sessions_open],
+            freeze_dialog_state,
+        ))
     };
     view! {
         <div class="user" node_ref=container on:keydown=handle_key on:focusout=handle_focus_change>
@@ -114,17 +121,18 @@ fn menu_panel(
             </a>
         }
     };
-    let button = move |testid: &'static str, symbol: Icon, label: &'static str, dialog: RwSignal<bool>| {
-        let press = move |_| {
-            open.set(false);
-            dialog.set(true);
+    let button =
+        move |testid: &'static str, symbol: Icon, label: &'static str, dialog: RwSignal<bool>| {
+            let press = move |_| {
+                open.set(false);
+                dialog.set(true);
+            };
+            view! {
+                <button type="button" class="user-menu-item" data-testid=testid on:click=press>
+                    {icon(symbol)} {label}
+                </button>
+            }
         };
-        view! {
-            <button type="button" class="user-menu-item" data-testid=testid on:click=press>
-                {icon(symbol)} {label}
-            </button>
-        }
-    };
     view! {
         <div class="user-menu" id="person-menu" role="group" aria-label="Signed-in user" data-testid="person-menu">
             <div class="user-menu-head">
@@ -184,22 +192,31 @@ struct UserSessions {
 fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
     let close = move || open.set(false);
     let toasts = expect_context::<Toasts>();
-    let user_sessions = UserSessions { sessions: RwSignal::default(), working: RwSignal::default(), toasts };
+    let user_sessions = UserSessions {
+        sessions: RwSignal::default(),
+        working: RwSignal::default(),
+        toasts,
+    };
     user_sessions.refresh();
     let list = move || {
         user_sessions.sessions.with(|sessions| match sessions {
             None => skeleton(2),
             Some(Err(error)) => error_message(&error.message()).into_any(),
             Some(Ok(sessions)) => {
-                let rows: Vec<_> = sessions.iter().map(|session| row(session, user_sessions)).collect();
+                let rows: Vec<_> = sessions
+                    .iter()
+                    .map(|session| row(session, user_sessions))
+                    .collect();
                 view! { <ul class="sign-ins">{rows}</ul> }.into_any()
             }
         })
     };
     let others = move || {
         let sessions = user_sessions.sessions.read();
-        let has_others = matches!(&*sessions, Some(Ok(all)) if all.iter().any(|session| !session.current));
-        has_others.then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
+        let has_others =
+            matches!(&*sessions, Some(Ok(all)) if all.iter().any(|session| !session.current));
+        has_others
+            .then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
     };
     let content = view! {
         <p class="soft">{text::SIGN_INS_BODY}</p>
@@ -229,7 +246,11 @@ impl UserSessions {
                 Some(id) => api::end_sign_in(id).await,
                 None => api::end_other_sign_ins().await,
             };
-            let ended = if id.is_some() { "Session ended." } else { "All other sessions ended." };
+            let ended = if id.is_some() {
+                "Session ended."
+            } else {
+                "All other sessions ended."
+            };
             match result {
                 Ok(()) => self.toasts.show_success(ended),
                 Err(error) => self.toasts.show_error(&error),
@@ -240,8 +261,11 @@ impl UserSessions {
 }
 
 fn row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + use<> {
-    let agent =
-        if session.agent.trim().is_empty() { "Unknown program".to_owned() } else { session.agent.clone() };
+    let agent = if session.agent.trim().is_empty() {
+        "Unknown program".to_owned()
+    } else {
+        session.agent.clone()
+    };
     let times = format!(
         "signed in {} ago, last used {} ago, expires in {}",
         format_duration(session.age_ms),

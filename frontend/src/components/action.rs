@@ -30,12 +30,21 @@ impl ActionButton {
         testid: &'static str,
         permission: &'static str,
     ) -> Self {
-        Self { label, working, testid, permission, shortcut: None }
+        Self {
+            label,
+            working,
+            testid,
+            permission,
+            shortcut: None,
+        }
     }
 
     /// The main action of a row or page has the shortcut `.`.
     const fn main(self) -> Self {
-        Self { shortcut: Some("."), ..self }
+        Self {
+            shortcut: Some("."),
+            ..self
+        }
     }
 }
 
@@ -51,13 +60,21 @@ const REVOKE: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-bu
 const FORCE_RELEASE: ActionButton =
     ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
 const CURE: ActionButton = ActionButton::new("Repair…", "Repairing…", "cure-button", "cure");
-const EVICT: ActionButton = ActionButton::new("Release all locks…", "Releasing…", "evict-button", "evict");
+const EVICT: ActionButton =
+    ActionButton::new("Release all locks…", "Releasing…", "evict-button", "evict");
 
-pub(crate) const EDIT_ACL: ActionButton = ActionButton::new("Edit…", "Saving…", "acl-edit", "set_acl");
-pub(crate) const RESTORE_VALUE: ActionButton =
-    ActionButton::new("Restore the value before…", "Restoring…", "restore-value", "set_data");
-pub(crate) const EDIT: ActionButton =
-    ActionButton { shortcut: Some("e"), ..ActionButton::new("Edit", "Saving…", "edit-button", "set_data") };
+pub(crate) const EDIT_ACL: ActionButton =
+    ActionButton::new("Edit…", "Saving…", "acl-edit", "set_acl");
+pub(crate) const RESTORE_VALUE: ActionButton = ActionButton::new(
+    "Restore the value before…",
+    "Restoring…",
+    "restore-value",
+    "set_data",
+);
+pub(crate) const EDIT: ActionButton = ActionButton {
+    shortcut: Some("e"),
+    ..ActionButton::new("Edit", "Saving…", "edit-button", "set_data")
+};
 
 /// Checks the permissions at `path`, and explains a denial in its tooltip. It is busy while an action on `target` runs.
 pub(crate) fn action_button(
@@ -67,7 +84,10 @@ pub(crate) fn action_button(
     other_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
     review: impl Fn(Reviews) + 'static,
 ) -> AnyView {
-    let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
+    let (cluster, reviews) = (
+        expect_context::<ClusterState>(),
+        expect_context::<Reviews>(),
+    );
     let path = Memo::new(move |_| path());
     let common_reason = move || match &*path.read() {
         Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
@@ -99,7 +119,10 @@ pub(crate) fn action_button(
 }
 
 /// Why actions are disabled for a protected or uncertain recipe.
-pub(crate) fn recipe_disabled_reason(hands_off: Option<&String>, confidence: Confidence) -> Option<String> {
+pub(crate) fn recipe_disabled_reason(
+    hands_off: Option<&String>,
+    confidence: Confidence,
+) -> Option<String> {
     let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
     hands_off.cloned().or_else(uncertain)
 }
@@ -131,7 +154,8 @@ pub(crate) fn release_lock(
             1 => None,
             _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
         };
-        let recipe_reason = |lock: &Lock| recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence);
+        let recipe_reason =
+            |lock: &Lock| recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence);
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
     };
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
@@ -144,7 +168,11 @@ pub(crate) fn release_member(
     member: Memo<Option<Member>>,
 ) -> AnyView {
     let disabled_reason = move || {
-        if member.read().as_ref().is_none_or(|member| member.state != MemberState::Holding) {
+        if member
+            .read()
+            .as_ref()
+            .is_none_or(|member| member.state != MemberState::Holding)
+        {
             return Some(text::NOT_HOLDING.to_owned());
         }
         match lock.read().as_ref() {
@@ -158,8 +186,18 @@ pub(crate) fn release_member(
 
 /// Does not check whether the recipe allows a release. The plan reports that.
 pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
-    let lock = move || membership.read().as_ref().map(|membership| membership.lock.clone());
-    let member = move || membership.read().as_ref().map(|membership| membership.member.clone());
+    let lock = move || {
+        membership
+            .read()
+            .as_ref()
+            .map(|membership| membership.lock.clone())
+    };
+    let member = move || {
+        membership
+            .read()
+            .as_ref()
+            .map(|membership| membership.member.clone())
+    };
     let disabled_reason = move || {
         let holds = member().is_some_and(|member| member.state == MemberState::Holding);
         (!holds).then(|| text::NOT_HOLDING.to_owned())
@@ -171,7 +209,8 @@ pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
     let view = use_view(move || View::Lock { path: lock.clone() });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let is_member = move |holder: &&Member| holder.path == member;
-    let holder = view.select(move |detail: &LockDetail| detail.holders.iter().find(&is_member).cloned());
+    let holder =
+        view.select(move |detail: &LockDetail| detail.holders.iter().find(&is_member).cloned());
     release_member(RELEASE_LOCK, lock, holder)
 }
 
@@ -187,7 +226,9 @@ pub(crate) fn item_button(
             None => Some(text::ITEM_GONE),
             Some(item) => item.taken_by.is_some().then_some(text::ITEM_TAKEN),
         };
-        queue_disabled_reason.get().or(item_reason.map(str::to_owned))
+        queue_disabled_reason
+            .get()
+            .or(item_reason.map(str::to_owned))
     };
     let path = queue.clone();
     let target = move || item.read().as_ref().map(|item| item.path.clone());
@@ -196,7 +237,13 @@ pub(crate) fn item_button(
             reviews.start(queue.clone(), action(seen.target()), Some(seen));
         }
     };
-    action_button(button, move || Some(path.clone()), target, disabled_reason, review)
+    action_button(
+        button,
+        move || Some(path.clone()),
+        target,
+        disabled_reason,
+        review,
+    )
 }
 
 /// `None` for a remedy that the console cannot execute.
@@ -216,11 +263,18 @@ pub(crate) fn remedy_button(
         None => Some(text::NOT_HOLDING.to_owned()),
         Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why)),
     };
-    let target = move || remedy.read().as_ref().and_then(|remedy| remedy.target.clone());
+    let target = move || {
+        remedy
+            .read()
+            .as_ref()
+            .and_then(|remedy| remedy.target.clone())
+    };
     let target_path = move || target().map(|target| target.path);
     let (lock, path) = (lock.clone(), lock.clone());
     let review = move |reviews: Reviews| {
-        let Some(target) = untrack(target) else { return };
+        let Some(target) = untrack(target) else {
+            return;
+        };
         let seen = member.get_untracked().as_ref().map(expected_member);
         let action = match (kind, &seen) {
             (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
@@ -230,15 +284,29 @@ pub(crate) fn remedy_button(
         };
         reviews.start(lock.clone(), action, seen);
     };
-    Some(action_button(button, move || Some(path.clone()), target_path, disabled_reason, review))
+    Some(action_button(
+        button,
+        move || Some(path.clone()),
+        target_path,
+        disabled_reason,
+        review,
+    ))
 }
 
 pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>) -> AnyView {
     let lock = move || {
         let holds = holds.read();
-        holds.iter().map(|membership| &membership.lock).min_by_key(|lock| lock.as_str()).cloned()
+        holds
+            .iter()
+            .map(|membership| &membership.lock)
+            .min_by_key(|lock| lock.as_str())
+            .cloned()
     };
-    let disabled_reason = move || lock().is_none().then(|| "This session holds no locks.".to_owned());
+    let disabled_reason = move || {
+        lock()
+            .is_none()
+            .then(|| "This session holds no locks.".to_owned())
+    };
     action_button(EVICT, lock, lock, disabled_reason, move |reviews| {
         if let Some(lock) = untrack(lock) {
             reviews.start(lock, Action::Evict(SessionTarget { session }), None);

@@ -16,7 +16,10 @@ pub(crate) fn error_message(sentence: &str) -> impl IntoView + use<> {
 }
 
 pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {
-    let rows: Vec<_> = findings.iter().map(|finding| finding_item(finding, ())).collect();
+    let rows: Vec<_> = findings
+        .iter()
+        .map(|finding| finding_item(finding, ()))
+        .collect();
     (!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })
 }
 
@@ -39,8 +42,9 @@ pub(crate) fn evidence_links(members: &[ZnodePath]) -> impl IntoView + use<> {
         view! { <a class="link mono" href=href title=title>{path_suffix(path.as_str())}</a> }
     };
     let links: Vec<_> = members.iter().map(link).collect();
-    (!links.is_empty())
-        .then(|| view! { <span class="evidence"><span class="quiet">"Evidence:"</span> {links}</span> })
+    (!links.is_empty()).then(
+        || view! { <span class="evidence"><span class="quiet">"Evidence:"</span> {links}</span> },
+    )
 }
 
 /// The kind of a lock or queue, and the recipe that has created it.
@@ -91,7 +95,13 @@ fn environment_label(environment: &Environment) -> Option<AnyView> {
 #[component]
 pub(crate) fn EnvironmentLabel() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let environment = Memo::new(move |_| cluster.info.read().as_ref().map(|info| info.environment.clone()));
+    let environment = Memo::new(move |_| {
+        cluster
+            .info
+            .read()
+            .as_ref()
+            .map(|info| info.environment.clone())
+    });
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 
@@ -104,7 +114,10 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     if let Some(info) = &*cluster.info.read()
         && text::environment(&info.environment).is_some()
     {
-        class.push_str(&format!(" in-environment env-{}", json_name(&info.environment.colour)));
+        class.push_str(&format!(
+            " in-environment env-{}",
+            json_name(&info.environment.colour)
+        ));
         if info.environment.production {
             class.push_str(" in-production");
         }

@@ -5,15 +5,16 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkPlan, BulkPlanBody, BulkRequest, BulkResult, BulkState, SelectedJob,
-    Selection,
+    BulkAction, BulkOutcome, BulkPlan, BulkPlanBody, BulkRequest, BulkResult, BulkState,
+    SelectedJob, Selection,
 };
 
 use crate::api::ApiError;
 use crate::browser::after_dialog_closes;
 use crate::components::{
-    ConfirmFields, ConfirmForm, button, confirm_form, dialog_head, dialog_section, dynamic, level_mark,
-    modal, path_text, problem_banner, prose, review_head, sentences, skeleton, step_up_banner, warning_list,
+    ConfirmFields, ConfirmForm, button, confirm_form, dialog_head, dialog_section, dynamic,
+    level_mark, modal, path_text, problem_banner, prose, review_head, sentences, skeleton,
+    step_up_banner, warning_list,
 };
 use crate::format::{Level, escape_invisible, format_number, json_name};
 use crate::router::{Page, Router};
@@ -70,18 +71,24 @@ fn review_bulk(review: BulkReview) -> AnyView {
         fields.confirmation.set(String::new());
         key.set_value(api::new_idempotency_key());
         spawn_local(async move {
-            let Some(review) = review.try_get_value() else { return };
+            let Some(review) = review.try_get_value() else {
+                return;
+            };
             let response = api::plan_bulk(&review.cluster, &review.request).await;
             let _ = stage.try_set(response.map_or_else(Stage::Refused, Stage::Ready));
         });
     };
     plan();
     let start = move || {
-        let Some(plan) = stage.read_untracked().plan().cloned() else { return };
+        let Some(plan) = stage.read_untracked().plan().cloned() else {
+            return;
+        };
         let request = fields.request(key.get_value());
         stage.set(Stage::Starting(plan.clone()));
         spawn_local(async move {
-            let Some(cluster) = review.try_with_value(|review| review.cluster.clone()) else { return };
+            let Some(cluster) = review.try_with_value(|review| review.cluster.clone()) else {
+                return;
+            };
             let error = match api::start_bulk(&cluster, &plan.plan.digest, &request).await {
                 Ok(progress) => return jobs.track(cluster, progress),
                 Err(error) => error,
@@ -103,7 +110,10 @@ fn review_bulk(review: BulkReview) -> AnyView {
         testid_prefix: "bulk",
         fields,
         requirements: Memo::new(move |_| {
-            plan_body.read().as_ref().map(|plan| (plan.requirements.clone(), Some(plan.plan.confirm.clone())))
+            plan_body
+                .read()
+                .as_ref()
+                .map(|plan| (plan.requirements.clone(), Some(plan.plan.confirm.clone())))
         }),
         disabled_reason: Signal::derive(move || match &*stage.read() {
             Stage::Ready(plan) | Stage::NotStarted(plan, _) => cluster
@@ -150,7 +160,9 @@ fn problem(
     plan: impl Fn() + Copy + 'static,
     start: impl Fn() + Copy + 'static,
 ) -> Option<AnyView> {
-    let banner = |title, body: &str, button| problem_banner(Level::Warn, "bulk-refused", title, body, button);
+    let banner = |title, body: &str, button| {
+        problem_banner(Level::Warn, "bulk-refused", title, body, button)
+    };
     match stage {
         Stage::Planning | Stage::Ready(_) | Stage::Starting(_) => None,
         Stage::Refused(error) => {
@@ -161,7 +173,10 @@ fn problem(
             // Without a code the job may have started. The idempotency key prevents a second start.
             let (title, body) = match error.code() {
                 Some(_) => ("Nothing was changed", error.message()),
-                None => ("Result unknown", format!("{} {}", error.message(), text::BULK_START_UNKNOWN)),
+                None => (
+                    "Result unknown",
+                    format!("{} {}", error.message(), text::BULK_START_UNKNOWN),
+                ),
             };
             Some(banner(title, &body, ().into_any()))
         }
@@ -180,7 +195,12 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
             </li>
         }
     };
-    let excluded: Vec<_> = plan.refused.iter().take(MAX_EXCLUDED_SHOWN).map(item).collect();
+    let excluded: Vec<_> = plan
+        .refused
+        .iter()
+        .take(MAX_EXCLUDED_SHOWN)
+        .map(item)
+        .collect();
     let more = (plan.refused_count as usize).saturating_sub(excluded.len());
     let skipped = (plan.refused_count > 0).then(|| {
         view! {
@@ -207,39 +227,75 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
 fn bulk_progress(digest: String) -> AnyView {
     let jobs = expect_context::<BulkJobs>();
     let close = move || jobs.close();
-    let Some(initial) = jobs.job(&digest) else { return ().into_any() };
+    let Some(initial) = jobs.job(&digest) else {
+        return ().into_any();
+    };
     let job = Memo::new(move |_| jobs.job(&digest));
     let title = text::bulk_title(&initial.progress.action);
     let path = initial.progress.subject.to_string();
     let count = initial.progress.count;
-    let done =
-        move || job.read().as_ref().map_or(0, |job| job.progress.count.saturating_sub(job.progress.left));
+    let done = move || {
+        job.read().as_ref().map_or(0, |job| {
+            job.progress.count.saturating_sub(job.progress.left)
+        })
+    };
     let state = Memo::new(move |_| job.read().as_ref().map(|job| job.progress.state));
     let name = move || state.get().map(|state| json_name(&state));
     let reason = move || {
         let job = job.read();
         let job = job.as_ref()?;
-        let reason = job.connection_error.as_ref().or(job.progress.because.as_ref())?;
+        let reason = job
+            .connection_error
+            .as_ref()
+            .or(job.progress.because.as_ref())?;
         Some(view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(reason)}</p> })
     };
     let figure = move |name: &'static str, testid: &'static str, read: fn(&BulkJob) -> u32| {
-        let value = move || job.read().as_ref().map(|job| format_number(u64::from(read(job))));
+        let value = move || {
+            job.read()
+                .as_ref()
+                .map(|job| format_number(u64::from(read(job))))
+        };
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{dynamic(value)}</dd></div> }
     };
-    let is_finished = Memo::new(move |_| job.read().as_ref().is_none_or(|job| job.progress.is_finished()));
+    let is_finished = Memo::new(move |_| {
+        job.read()
+            .as_ref()
+            .is_none_or(|job| job.progress.is_finished())
+    });
     let actions = move || {
         if is_finished.get() {
             let restore = move || {
-                let Some(BulkJob { cluster, progress, .. }) = job.get_untracked() else { return };
-                let (subject, select) =
-                    (progress.subject, Selection::Job(SelectedJob { job: progress.digest }));
-                let request = BulkRequest { action: BulkAction::Restore {}, select };
+                let Some(BulkJob {
+                    cluster, progress, ..
+                }) = job.get_untracked()
+                else {
+                    return;
+                };
+                let (subject, select) = (
+                    progress.subject,
+                    Selection::Job(SelectedJob {
+                        job: progress.digest,
+                    }),
+                );
+                let request = BulkRequest {
+                    action: BulkAction::Restore {},
+                    select,
+                };
                 close();
-                after_dialog_closes(move || jobs.review(BulkReview { cluster, subject, request }));
+                after_dialog_closes(move || {
+                    jobs.review(BulkReview {
+                        cluster,
+                        subject,
+                        request,
+                    })
+                });
             };
             let can_restore = job.read_untracked().as_ref().is_some_and(|job| {
-                let can_undo =
-                    matches!(job.progress.action, BulkAction::Delete {} | BulkAction::SetAcl { .. });
+                let can_undo = matches!(
+                    job.progress.action,
+                    BulkAction::Delete {} | BulkAction::SetAcl { .. }
+                );
                 can_undo && job.progress.done > 0
             });
             return view! {
@@ -289,9 +345,17 @@ fn bulk_progress(digest: String) -> AnyView {
 
 /// Results with problems come first.
 fn results(results: &[BulkResult]) -> impl IntoView + use<> {
-    let not_done = results.iter().filter(|result| result.outcome != BulkOutcome::Done);
-    let done = results.iter().filter(|result| result.outcome == BulkOutcome::Done);
-    let rows: Vec<_> = not_done.chain(done).take(MAX_RESULTS_SHOWN).map(row).collect();
+    let not_done = results
+        .iter()
+        .filter(|result| result.outcome != BulkOutcome::Done);
+    let done = results
+        .iter()
+        .filter(|result| result.outcome == BulkOutcome::Done);
+    let rows: Vec<_> = not_done
+        .chain(done)
+        .take(MAX_RESULTS_SHOWN)
+        .map(row)
+        .collect();
     let truncated = (results.len() > MAX_RESULTS_SHOWN)
         .then(|| view! { <p class="footnote">{text::shown_of(MAX_RESULTS_SHOWN, results.len() as u32)}</p> });
     view! { <ul class="bulk-results">{rows}</ul> {truncated} }

@@ -79,7 +79,10 @@ impl ConfirmFields {
         }
         self.confirmation.with(|typed| {
             let confirmation = confirmation.filter(|confirmation| !confirmation.accepts(typed))?;
-            Some(text::needs_confirm(&confirmation.expected, typed.trim().is_empty()))
+            Some(text::needs_confirm(
+                &confirmation.expected,
+                typed.trim().is_empty(),
+            ))
         })
     }
 
@@ -121,13 +124,22 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
         is_confirmation_disabled,
         ..
     } = form;
-    let ConfirmFields { reason, ticket, confirmation } = fields;
+    let ConfirmFields {
+        reason,
+        ticket,
+        confirmation,
+    } = fields;
     let ticket_pattern = Memo::new(move |_| {
         let tickets = requirements.get()?.0.tickets;
         (!tickets.is_empty()).then(|| tickets.join(" and "))
     });
-    let ticket_label =
-        move || if ticket_pattern.with(Option::is_some) { "Ticket" } else { "Ticket (optional)" };
+    let ticket_label = move || {
+        if ticket_pattern.with(Option::is_some) {
+            "Ticket"
+        } else {
+            "Ticket (optional)"
+        }
+    };
     let expected = Memo::new(move |_| requirements.read().as_ref()?.1.clone());
     let confirmation_field = move |Confirmation { what, expected }: Confirmation| {
         view! {
@@ -147,8 +159,10 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
         }
     };
     let step_up = move || {
-        let required =
-            requirements.read().as_ref().is_some_and(|(requirements, _)| requirements.step_up_ms.is_some());
+        let required = requirements
+            .read()
+            .as_ref()
+            .is_some_and(|(requirements, _)| requirements.step_up_ms.is_some());
         required.then(|| {
             view! { <p class="quiet" data-testid=format!("{testid_prefix}-needs-proof")>"You will be asked to confirm your identity."</p> }
         })
@@ -260,12 +274,19 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let field = NodeRef::<Input>::new();
     let submission = Submission::default();
-    let name = user.with(|session| session.name.clone()).unwrap_or_default();
+    let name = user
+        .with(|session| session.name.clone())
+        .unwrap_or_default();
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let password = field.get_untracked().map(|field| field.value()).unwrap_or_default();
+        let password = field
+            .get_untracked()
+            .map(|field| field.value())
+            .unwrap_or_default();
         if password.is_empty() {
-            submission.error.set(Some("Enter your password.".to_owned()));
+            submission
+                .error
+                .set(Some("Enter your password.".to_owned()));
             return;
         }
         submission.send(async move {

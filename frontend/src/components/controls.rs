@@ -83,7 +83,11 @@ pub(crate) fn figure(
         .into_any()
 }
 
-pub(crate) fn button(testid: impl Into<String>, label: &'static str, press: impl Fn() + 'static) -> AnyView {
+pub(crate) fn button(
+    testid: impl Into<String>,
+    label: &'static str,
+    press: impl Fn() + 'static,
+) -> AnyView {
     view! {
         <button type="button" class="button" data-testid=testid.into() on:click=move |_| press()>
             {label}
@@ -112,7 +116,8 @@ pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> An
     if !is_loaded {
         return view! { <span class="quiet">{label}</span> }.into_any();
     }
-    view! { <button type="button" class="link" on:click=move |_| all.set(true)>{label}</button> }.into_any()
+    view! { <button type="button" class="link" on:click=move |_| all.set(true)>{label}</button> }
+        .into_any()
 }
 
 /// A button whose tooltip says why it is disabled.
@@ -134,7 +139,11 @@ pub(crate) fn menu_choice(
     disabled_reason: Memo<Option<String>>,
     press: impl Fn() + 'static,
 ) -> AnyView {
-    let reason = move || disabled_reason.get().map(|reason| view! { <span class="soft">{reason}</span> });
+    let reason = move || {
+        disabled_reason
+            .get()
+            .map(|reason| view! { <span class="soft">{reason}</span> })
+    };
     let button = disableable_button("button", testid, label, disabled_reason, press);
     view! { <div class="item-choice">{button} {dynamic(reason)}</div> }.into_any()
 }
@@ -197,10 +206,16 @@ where
 {
     let router = expect_context::<Router>();
     let choose = move |chosen: T| {
-        let name = options.iter().find(|(option, ..)| *option == chosen).map_or("", |(_, name, _)| *name);
+        let name = options
+            .iter()
+            .find(|(option, ..)| *option == chosen)
+            .map_or("", |(_, name, _)| *name);
         router.set_query(key, name);
     };
-    let labels = options.iter().map(|(option, _, label)| (*option, *label)).collect();
+    let labels = options
+        .iter()
+        .map(|(option, _, label)| (*option, *label))
+        .collect();
     segmented_control(label, labels, move || router.option(key, options), choose).into_any()
 }
 
@@ -220,7 +235,10 @@ pub(crate) fn CopyButton(
         spawn_local(async move {
             if write_clipboard(&value).await {
                 copied.set(true);
-                set_timeout(move || _ = copied.try_set(false), Duration::from_millis(1_200));
+                set_timeout(
+                    move || _ = copied.try_set(false),
+                    Duration::from_millis(1_200),
+                );
             }
         });
     };
@@ -236,8 +254,15 @@ pub(crate) fn CopyButton(
 
 pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     let origin = window().location().origin().unwrap_or_default();
-    let cluster = expect_context::<Router>().route_untracked().map(|route| route.cluster).unwrap_or_default();
-    let node = format!("{origin}{}/node?path={}", site_url(&api::cluster_url(&cluster)), encode(path, true));
+    let cluster = expect_context::<Router>()
+        .route_untracked()
+        .map(|route| route.cluster)
+        .unwrap_or_default();
+    let node = format!(
+        "{origin}{}/node?path={}",
+        site_url(&api::cluster_url(&cluster)),
+        encode(path, true)
+    );
     let button = |name: &'static str, what: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what/></span> }
     };
@@ -251,21 +276,32 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
 
 pub(crate) fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.:=".contains(c);
-    if word.chars().all(plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    if word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
 }
 
 /// On plain HTTP the clipboard API is missing, so a hidden field is selected and copied.
 pub(crate) async fn write_clipboard(value: &str) -> bool {
-    let has_clipboard = js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);
+    let has_clipboard =
+        js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);
     if has_clipboard && window().is_secure_context() {
-        return JsFuture::from(window().navigator().clipboard().write_text(value)).await.is_ok();
+        return JsFuture::from(window().navigator().clipboard().write_text(value))
+            .await
+            .is_ok();
     }
-    let Ok(field) = document().create_element("textarea") else { return false };
+    let Ok(field) = document().create_element("textarea") else {
+        return false;
+    };
     let field: web_sys::HtmlTextAreaElement = field.unchecked_into();
     field.set_value(value);
     field.set_class_name("hidden-label");
     // Elements outside of an open dialog cannot be focused.
-    let Some(parent) = open_dialog().or_else(|| document().body().map(Into::into)) else { return false };
+    let Some(parent) = open_dialog().or_else(|| document().body().map(Into::into)) else {
+        return false;
+    };
     if parent.append_child(&field).is_err() {
         return false;
     }

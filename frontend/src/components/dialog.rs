@@ -5,7 +5,8 @@ use leptos::prelude::*;
 
 use crate::browser::{find_element, focus_without_scrolling, open_dialog, set_focus};
 use crate::components::{
-    EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark, path_text,
+    EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
+    path_text,
 };
 use crate::state::Toasts;
 
@@ -18,7 +19,10 @@ pub(crate) fn modal(
 ) -> AnyView {
     let dialog = open_on_mount();
     let handle_click = move |event: web_sys::MouseEvent| {
-        if dialog.get_untracked().is_some_and(|dialog| is_on_backdrop(&dialog, &event)) {
+        if dialog
+            .get_untracked()
+            .is_some_and(|dialog| is_on_backdrop(&dialog, &event))
+        {
             close();
         }
     };
@@ -64,8 +68,8 @@ fn open_on_mount() -> NodeRef<DialogElement> {
 fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> bool {
     let bounds = dialog.get_bounding_client_rect();
     let (x, y) = (f64::from(click.client_x()), f64::from(click.client_y()));
-    let inside =
-        (bounds.left()..=bounds.right()).contains(&x) && (bounds.top()..=bounds.bottom()).contains(&y);
+    let inside = (bounds.left()..=bounds.right()).contains(&x)
+        && (bounds.top()..=bounds.bottom()).contains(&y);
     // Keyboard clicks have the position 0, 0.
     !inside && click.detail() > 0
 }
@@ -78,7 +82,13 @@ pub(crate) fn card_dialog(
     content: impl IntoView + 'static,
 ) -> AnyView {
     let head = dialog_head(view! { <h2>{title}</h2> }, close);
-    modal("ask", title, testid, close, view! { <div class="card sheet-form plain">{head} {content}</div> })
+    modal(
+        "ask",
+        title,
+        testid,
+        close,
+        view! { <div class="card sheet-form plain">{head} {content}</div> },
+    )
 }
 
 /// Asks for the input of an action on `path`, and passes it to `review` on submit. `name` is the prefix of the test IDs.
@@ -132,7 +142,11 @@ pub(crate) fn dialog_head(title: impl IntoView + 'static, close: impl Fn() + 'st
 
 /// Not on touch screens, where the keyboard would cover the text.
 pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
-    let touch = window().match_media("(pointer: coarse)").ok().flatten().is_some_and(|query| query.matches());
+    let touch = window()
+        .match_media("(pointer: coarse)")
+        .ok()
+        .flatten()
+        .is_some_and(|query| query.matches());
     if !touch {
         focus_without_scrolling(field);
     }
@@ -142,16 +156,29 @@ pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
 fn restore_focus(before: Option<web_sys::Element>) {
     // Another dialog may have opened in the meantime.
     if open_dialog().is_none() {
-        set_focus(before.filter(|element| element.is_connected()).or_else(|| find_element("#main")));
+        set_focus(
+            before
+                .filter(|element| element.is_connected())
+                .or_else(|| find_element("#main")),
+        );
     }
 }
 
 #[component]
 pub(crate) fn ToastList() -> impl IntoView {
     let toasts = expect_context::<Toasts>();
-    let ids = move || toasts.shown.with(|shown| shown.iter().map(|toast| toast.id).collect::<Vec<_>>());
+    let ids = move || {
+        toasts
+            .shown
+            .with(|shown| shown.iter().map(|toast| toast.id).collect::<Vec<_>>())
+    };
     let row = move |id: u32, _| {
-        let toast = toasts.shown.read_untracked().iter().find(|toast| toast.id == id).cloned()?;
+        let toast = toasts
+            .shown
+            .read_untracked()
+            .iter()
+            .find(|toast| toast.id == id)
+            .cloned()?;
         let action = toast.action.map(|(message, action)| {
             let press = move |_| {
                 toasts.dismiss(id);

@@ -30,7 +30,12 @@ impl NumberedLine {
     }
 }
 
-pub(crate) fn diff_line(class: &'static str, number: usize, sign: &'static str, text: &str) -> AnyView {
+pub(crate) fn diff_line(
+    class: &'static str,
+    number: usize,
+    sign: &'static str,
+    text: &str,
+) -> AnyView {
     let text = text.to_owned();
     view! {
         <div class=class>
@@ -59,9 +64,20 @@ fn diff_view(before: &str, after: &str) -> AnyView {
     let lines = number_lines(diff_lines(before, after));
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
     let part = |(index, lines): (usize, &&[NumberedLine])| {
-        let folded = folded_range(lines[0].line.kind, lines.len(), index == 0, index + 1 == parts.len());
-        let start = lines[..folded.start].iter().map(NumberedLine::view).collect_view();
-        let end = lines[folded.end..].iter().map(NumberedLine::view).collect_view();
+        let folded = folded_range(
+            lines[0].line.kind,
+            lines.len(),
+            index == 0,
+            index + 1 == parts.len(),
+        );
+        let start = lines[..folded.start]
+            .iter()
+            .map(NumberedLine::view)
+            .collect_view();
+        let end = lines[folded.end..]
+            .iter()
+            .map(NumberedLine::view)
+            .collect_view();
         view! { {start} {folded_lines(lines[folded].to_vec())} {end} }
     };
     let parts = parts.iter().enumerate().map(part).collect_view();
@@ -77,13 +93,25 @@ fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
     let number = |line: DiffLine| {
         before += usize::from(line.kind != DiffKind::Added);
         after += usize::from(line.kind != DiffKind::Removed);
-        NumberedLine { number: if line.kind == DiffKind::Removed { before } else { after }, line }
+        NumberedLine {
+            number: if line.kind == DiffKind::Removed {
+                before
+            } else {
+                after
+            },
+            line,
+        }
     };
     lines.into_iter().map(number).collect()
 }
 
 /// The range of unchanged lines to fold.
-pub(crate) fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
+pub(crate) fn folded_range(
+    kind: DiffKind,
+    length: usize,
+    is_first: bool,
+    is_last: bool,
+) -> Range<usize> {
     let folded = match kind {
         DiffKind::Same => {
             let start = if is_first { 0 } else { CONTEXT };

@@ -21,9 +21,14 @@ pub(crate) fn track_drag(
     }
     let start = (f64::from(event.client_x()), f64::from(event.client_y()));
     let moved = window_event_listener(leptos::ev::pointermove, move |event| {
-        let distance = (f64::from(event.client_x()) - start.0, f64::from(event.client_y()) - start.1);
+        let distance = (
+            f64::from(event.client_x()) - start.0,
+            f64::from(event.client_y()) - start.1,
+        );
         // The page may close during a drag.
-        let Some(is_dragging) = dragged.try_get_value() else { return };
+        let Some(is_dragging) = dragged.try_get_value() else {
+            return;
+        };
         if is_dragging || distance.0.hypot(distance.1) > THRESHOLD {
             dragged.set_value(true);
             moved(distance);
@@ -32,7 +37,10 @@ pub(crate) fn track_drag(
     let listeners = Rc::new(RefCell::new(vec![moved]));
     let to_remove = Rc::clone(&listeners);
     let end = move || {
-        to_remove.borrow_mut().drain(..).for_each(WindowListenerHandle::remove);
+        to_remove
+            .borrow_mut()
+            .drain(..)
+            .for_each(WindowListenerHandle::remove);
         request_animation_frame(move || dragged.set_value(false));
     };
     let (up, cancelled) = (end.clone(), end);

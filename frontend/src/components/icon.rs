@@ -11,8 +11,10 @@ impl Icon {
         "M8 1.75a6.25 6.25 0 1 0 0 12.5a6.25 6.25 0 1 0 0-12.5M8 5a3 3 0 1 0 0 6a3 3 0 1 0 0-6M8 1.75V5M8 11v3.25",
     );
     pub(crate) const OVERVIEW: Self = Self("M2.5 9.5h3l1.8-5.5 2.4 8 1.6-4h2.2");
-    pub(crate) const LOCK: Self = Self("M3.5 7.25h9v6h-9zM5.25 7.25V5a2.75 2.75 0 0 1 5.5 0v2.25M8 9.6v1.5");
-    pub(crate) const QUEUE: Self = Self("M2.5 4h8M2.5 8h8M2.5 12h8M13 3v10M11.4 11.4 13 13l1.5-1.6");
+    pub(crate) const LOCK: Self =
+        Self("M3.5 7.25h9v6h-9zM5.25 7.25V5a2.75 2.75 0 0 1 5.5 0v2.25M8 9.6v1.5");
+    pub(crate) const QUEUE: Self =
+        Self("M2.5 4h8M2.5 8h8M2.5 12h8M13 3v10M11.4 11.4 13 13l1.5-1.6");
     pub(crate) const WAITS: Self = Self(
         "M3.75 5.5a1.75 1.75 0 1 0 0-3.5a1.75 1.75 0 1 0 0 3.5M12.25 9.75a1.75 1.75 0 1 0 0-3.5a1.75 1.75 0 1 0 0 3.5M3.75 14a1.75 1.75 0 1 0 0-3.5a1.75 1.75 0 1 0 0 3.5M5.4 4.4l5.2 2.6M10.6 9l-5.2 2.6",
     );
@@ -26,15 +28,17 @@ impl Icon {
     pub(crate) const PLUS: Self = Self("M8 3.25v9.5M3.25 8h9.5");
     pub(crate) const MINUS: Self = Self("M3.25 8h9.5");
     pub(crate) const FIT: Self = Self("M2.5 6V2.5H6M10 2.5h3.5V6M13.5 10v3.5H10M6 13.5H2.5V10");
-    pub(crate) const TREE: Self = Self("M3 2.5v9.25h4M3 6h4M7.5 4.5h5.5v3H7.5zM7.5 10.25h5.5v3H7.5z");
+    pub(crate) const TREE: Self =
+        Self("M3 2.5v9.25h4M3 6h4M7.5 4.5h5.5v3H7.5zM7.5 10.25h5.5v3H7.5z");
     pub(crate) const EVENTS: Self =
         Self("M8 2.25a5.75 5.75 0 1 0 0 11.5a5.75 5.75 0 1 0 0-11.5M8 4.9V8l2.1 1.4");
     pub(crate) const HISTORY: Self =
         Self("M2 8a6 6 0 1 0 6-6 6.5 6.5 0 0 0-4.5 1.83L2 5.33M2 2v3.33h3.33M8 4.67V8l2.67 1.33");
     pub(crate) const PREVIOUS: Self = Self("M4 3.5v9M12 3.5 6.5 8l5.5 4.5z");
     pub(crate) const NEXT: Self = Self("M12 3.5v9M4 3.5 9.5 8 4 12.5z");
-    pub(crate) const AUDIT: Self =
-        Self("M3.5 2.25h9v11.5l-1.8-1.2-1.35 1.2L8 12.55l-1.35 1.2-1.35-1.2-1.8 1.2zM6 5.5h4M6 8.25h4");
+    pub(crate) const AUDIT: Self = Self(
+        "M3.5 2.25h9v11.5l-1.8-1.2-1.35 1.2L8 12.55l-1.35 1.2-1.35-1.2-1.8 1.2zM6 5.5h4M6 8.25h4",
+    );
     pub(crate) const SEARCH: Self =
         Self("M7 2.75a4.25 4.25 0 1 0 0 8.5a4.25 4.25 0 1 0 0-8.5M10.2 10.2l3.3 3.3");
     pub(crate) const SYSTEM: Self = Self("M2.25 3h11.5v8H2.25zM5.75 13.5h4.5M8 11v2.5");
@@ -65,10 +69,12 @@ impl Icon {
     );
     pub(crate) const SHIELD: Self =
         Self("M8 1.75 13 3.5v4.25c0 3-2 5.25-5 6.5-3-1.25-5-3.5-5-6.5V3.5zM8 5v3M8 10.4h.01");
-    pub(crate) const STOP: Self = Self("M5.4 1.75h5.2l3.65 3.65v5.2l-3.65 3.65H5.4L1.75 10.6V5.4zM5 8h6");
+    pub(crate) const STOP: Self =
+        Self("M5.4 1.75h5.2l3.65 3.65v5.2l-3.65 3.65H5.4L1.75 10.6V5.4zM5 8h6");
     pub(crate) const APPROVE: Self =
         Self("M2.5 3.25h11v7.5H8.25L5 13.5v-2.75H2.5zM5.5 7l1.75 1.75L10.75 5.25");
-    pub(crate) const LEAVE: Self = Self("M9.5 2.75H3v10.5h6.5M6.5 8h7.5M11.5 5.25 14.25 8 11.5 10.75");
+    pub(crate) const LEAVE: Self =
+        Self("M9.5 2.75H3v10.5h6.5M6.5 8h7.5M11.5 5.25 14.25 8 11.5 10.75");
 }
 
 pub(crate) fn icon(icon: Icon) -> impl IntoView + use<> {

@@ -15,12 +15,21 @@ pub(crate) fn level_of(severity: Severity) -> Level {
 }
 
 pub(crate) fn worst_level(findings: &[Finding]) -> Level {
-    findings.iter().map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
+    findings
+        .iter()
+        .map(|finding| level_of(finding.severity))
+        .max()
+        .unwrap_or(Level::Ok)
 }
 
 pub(crate) fn level_of_codes(findings: &[Finding], codes: &[&str]) -> Level {
-    let matching = findings.iter().filter(|finding| codes.contains(&finding.code.as_str()));
-    matching.map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
+    let matching = findings
+        .iter()
+        .filter(|finding| codes.contains(&finding.code.as_str()));
+    matching
+        .map(|finding| level_of(finding.severity))
+        .max()
+        .unwrap_or(Level::Ok)
 }
 
 /// The class, the name and the icon of a level.

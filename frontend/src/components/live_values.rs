@@ -5,14 +5,16 @@ use zooscope_protocol::{ClientInfo, Timestamp};
 
 use crate::components::{level_class, when};
 use crate::format::{
-    Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp, or_unknown,
-    polyline_points, split_timestamps,
+    Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp,
+    or_unknown, polyline_points, split_timestamps,
 };
 use crate::lists::Highlight;
 use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
 use crate::text;
 
-pub(crate) fn elapsed(moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static) -> impl IntoView {
+pub(crate) fn elapsed(
+    moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
+) -> impl IntoView {
     elapsed_with_level(moment, || Level::Ok)
 }
 
@@ -22,7 +24,11 @@ pub(crate) fn age(moment: Timestamp) -> impl IntoView {
 
 /// Precedes the age of a znode whose stat ZooKeeper withholds.
 pub(crate) fn lower_bound_sign(is_shown: impl Fn() -> bool + Send + Sync + 'static) -> AnyView {
-    when(is_shown, || view! { <span title=text::FIRST_SEEN>"≥\u{a0}"</span> }).into_any()
+    when(
+        is_shown,
+        || view! { <span title=text::FIRST_SEEN>"≥\u{a0}"</span> },
+    )
+    .into_any()
 }
 
 /// The server decides which durations are too long.
@@ -30,7 +36,11 @@ pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
 ) -> impl IntoView {
-    live_time(Memo::new(move |_| moment()), Memo::new(move |_| level()), format_elapsed)
+    live_time(
+        Memo::new(move |_| moment()),
+        Memo::new(move |_| level()),
+        format_elapsed,
+    )
 }
 
 fn format_elapsed(moment: Timestamp, now: Timestamp) -> String {
@@ -48,9 +58,16 @@ fn live_time(
     format: fn(Timestamp, Timestamp) -> String,
 ) -> AnyView {
     let clock = expect_context::<Stream>().clock;
-    let text = move || or_unknown(moment.get().map(|moment| format(moment, Timestamp(clock.now()))));
+    let text = move || {
+        or_unknown(
+            moment
+                .get()
+                .map(|moment| format(moment, Timestamp(clock.now()))),
+        )
+    };
     let class = move || format!("num {}", level_class(level.get()));
-    view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }.into_any()
+    view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }
+        .into_any()
 }
 
 /// Healthy clients send a heartbeat after a third of the timeout.
@@ -61,22 +78,35 @@ pub(crate) fn session_expiry(
     let clock = expect_context::<Stream>().clock;
     let expiry = Memo::new(move |_| {
         client()
-            .map(|client| (client.expires, i64::from(client.timeout_ms.unwrap_or(USUAL_TIMEOUT))))
+            .map(|client| {
+                (
+                    client.expires,
+                    i64::from(client.timeout_ms.unwrap_or(USUAL_TIMEOUT)),
+                )
+            })
             .unwrap_or_default()
     });
     let moment = Memo::new(move |_| expiry.get().0);
-    let level = Memo::new(move |_| match moment.get().map(|moment| moment.0 - clock.now()) {
-        Some(left) if left * 6 < expiry.get().1 => Level::Warn,
-        Some(left) if left * 3 < expiry.get().1 => Level::Watch,
-        _ => Level::Ok,
-    });
+    let level = Memo::new(
+        move |_| match moment.get().map(|moment| moment.0 - clock.now()) {
+            Some(left) if left * 6 < expiry.get().1 => Level::Warn,
+            Some(left) if left * 3 < expiry.get().1 => Level::Watch,
+            _ => Level::Ok,
+        },
+    );
     live_time(moment, level, format_remaining)
 }
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     const SOON: i64 = 60_000;
     let clock = expect_context::<Stream>().clock;
-    let level = Memo::new(move |_| if moment.0 - clock.now() < SOON { Level::Watch } else { Level::Ok });
+    let level = Memo::new(move |_| {
+        if moment.0 - clock.now() < SOON {
+            Level::Watch
+        } else {
+            Level::Ok
+        }
+    });
     live_time(Memo::new(move |_| Some(moment)), level, format_remaining)
 }
 
@@ -97,7 +127,10 @@ pub(crate) fn local_and_utc(moment: Timestamp) -> String {
 
 /// `03:12:40`
 pub(crate) fn short_time(moment: Timestamp) -> String {
-    format_time(moment.0, utc_offset_minutes(moment)).chars().take(8).collect()
+    format_time(moment.0, utc_offset_minutes(moment))
+        .chars()
+        .take(8)
+        .collect()
 }
 
 pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
@@ -115,7 +148,11 @@ pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
             TextPart::Text(text) => str::to_owned(text).into_any(),
             TextPart::Timestamp(timestamp) => moment(Timestamp(timestamp)),
         };
-        split_timestamps(part).into_iter().map(render).collect_view().into_any()
+        split_timestamps(part)
+            .into_iter()
+            .map(render)
+            .collect_view()
+            .into_any()
     };
     sentence.split('`').enumerate().map(part).collect_view()
 }
@@ -129,11 +166,15 @@ fn moment(timestamp: Timestamp) -> AnyView {
     if time.get(..day) == local_time(Timestamp(now)).get(..day) {
         time.drain(..day);
     }
-    view! { <time class="num" title=local_and_utc(timestamp)>{time}</time> {elapsed_text} }.into_any()
+    view! { <time class="num" title=local_and_utc(timestamp)>{time}</time> {elapsed_text} }
+        .into_any()
 }
 
 /// Like `text_of`, but highlighted when it changes.
-pub(crate) fn highlighted<T: Send + Sync + 'static>(row: Memo<Option<T>>, text: fn(&T) -> String) -> AnyView {
+pub(crate) fn highlighted<T: Send + Sync + 'static>(
+    row: Memo<Option<T>>,
+    text: fn(&T) -> String,
+) -> AnyView {
     let value = Memo::new(move |_| row.read().as_ref().map(text).unwrap_or_default());
     let class = highlight_class(move || value.with(|_| ()));
     view! { <span class=class>{value}</span> }.into_any()
@@ -163,11 +204,16 @@ const HEIGHT: f64 = 18.0;
 
 pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> impl IntoView {
     let values = Memo::new(move |_| values());
-    let text = move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
+    let text =
+        move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
     let line = move || values.with(|values| polyline_points(values, WIDTH, HEIGHT));
     let area = move || {
         let line = line();
-        if line.is_empty() { line } else { format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}") }
+        if line.is_empty() {
+            line
+        } else {
+            format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}")
+        }
     };
     view! {
         <svg class="sparkline" viewBox="0 0 72 18" width="72" height="18" role="img" aria-label=text preserveAspectRatio="none">

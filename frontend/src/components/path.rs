@@ -24,7 +24,11 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
 /// The last segment, truncated at the start.
 pub(crate) fn path_suffix(path: &str) -> String {
     const MAX_CHARS: usize = 40;
-    let name = path.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or(path);
+    let name = path
+        .rsplit('/')
+        .next()
+        .filter(|name| !name.is_empty())
+        .unwrap_or(path);
     match name.char_indices().rev().nth(MAX_CHARS - 1) {
         Some((at, _)) if at > 0 => format!("…{}", &name[at..]),
         _ => name.to_owned(),
@@ -57,7 +61,11 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
         if is_root && path != "/" {
             continue;
         }
-        let (slash, name) = if is_root { ("", ancestor.clone()) } else { ("/", name) };
+        let (slash, name) = if is_root {
+            ("", ancestor.clone())
+        } else {
+            ("/", name)
+        };
         parts.push(view! { <span class="crumb-slash">{slash}</span> {link(ancestor, name)} });
     }
     view! {

@@ -9,7 +9,11 @@ use crate::router::{Page, Router};
 use crate::state::{ClusterState, ViewHandle};
 use crate::text;
 
-pub(crate) fn empty_state(icon: Icon, title: impl Into<String>, body: impl Into<String>) -> AnyView {
+pub(crate) fn empty_state(
+    icon: Icon,
+    title: impl Into<String>,
+    body: impl Into<String>,
+) -> AnyView {
     empty_state_with(icon, title, body, ().into_any())
 }
 
@@ -22,8 +26,14 @@ pub(crate) fn absence_state(icon: Icon, title: &'static str, body: impl Into<Str
 /// Like [`absence_state`], for a section of a page.
 pub(crate) fn absence_note(text: &'static str) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    dynamic(move || footnote(if cluster.has_evidence.get() { text } else { text::NO_EVIDENCE_NOTE }))
-        .into_any()
+    dynamic(move || {
+        footnote(if cluster.has_evidence.get() {
+            text
+        } else {
+            text::NO_EVIDENCE_NOTE
+        })
+    })
+    .into_any()
 }
 
 /// The parts of the cluster that a live mirror does not show.
@@ -33,22 +43,25 @@ pub(crate) fn blind_spots() -> AnyView {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);
-        let notes: Vec<&str> =
-            private.into_iter().chain(info.fallback.map(|_| notice::FALLBACK_EFFECT)).collect();
+        let notes: Vec<&str> = private
+            .into_iter()
+            .chain(info.fallback.map(|_| notice::FALLBACK_EFFECT))
+            .collect();
         (!notes.is_empty()).then(|| notes.join(" "))
     });
-    let note =
-        |notes: String| view! { <p class="quiet footnote blind-spots" data-testid="blind-spots">{notes}</p> };
+    let note = |notes: String| view! { <p class="quiet footnote blind-spots" data-testid="blind-spots">{notes}</p> };
     dynamic(move || notes.get().map(note)).into_any()
 }
 
 fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    dynamic(move || match (cluster.has_evidence.get(), cluster.unavailable.get()) {
-        (true, _) => view! { {claim()} {blind_spots()} }.into_any(),
-        (false, true) => loading_state_of(|| None, 6),
-        (false, false) => empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY),
-    })
+    dynamic(
+        move || match (cluster.has_evidence.get(), cluster.unavailable.get()) {
+            (true, _) => view! { {claim()} {blind_spots()} }.into_any(),
+            (false, true) => loading_state_of(|| None, 6),
+            (false, false) => empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY),
+        },
+    )
     .into_any()
 }
 
@@ -73,8 +86,15 @@ fn empty_state_with(
 pub(crate) fn no_matches(key: &'static str) -> AnyView {
     let router = expect_context::<Router>();
     with_evidence(move || {
-        let clear = button("clear-filter", "Clear filter", move || router.set_query(key, ""));
-        empty_state_with(Icon::SEARCH, "No results", "Nothing matches this filter.", clear)
+        let clear = button("clear-filter", "Clear filter", move || {
+            router.set_query(key, "")
+        });
+        empty_state_with(
+            Icon::SEARCH,
+            "No results",
+            "Nothing matches this filter.",
+            clear,
+        )
     })
 }
 
@@ -133,9 +153,11 @@ pub(crate) fn loading_state_of(
         match cluster.status.get() {
             ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
             ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
-            ConnectionStatus::ConnectingToZooKeeper => {
-                empty_state(Icon::SEARCH, "Connecting to ZooKeeper", text::CONNECTING_BODY)
-            }
+            ConnectionStatus::ConnectingToZooKeeper => empty_state(
+                Icon::SEARCH,
+                "Connecting to ZooKeeper",
+                text::CONNECTING_BODY,
+            ),
             _ => skeleton(rows),
         }
     })
@@ -143,7 +165,11 @@ pub(crate) fn loading_state_of(
 }
 
 fn scan_progress(read: u64, expected: u64) -> AnyView {
-    let share = if expected == 0 { 0.0 } else { (read as f64 / expected as f64).min(1.0) * 100.0 };
+    let share = if expected == 0 {
+        0.0
+    } else {
+        (read as f64 / expected as f64).min(1.0) * 100.0
+    };
     view! {
         <div class="empty" data-testid="scanning">
             {sized_icon(Icon::SEARCH, "28")}

@@ -7,7 +7,8 @@ use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, S
 use zooscope_protocol::{Outcome, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, age, dialog_section, dynamic, icon, level_class, level_mark, local_and_utc, prose,
+    CopyButton, Icon, age, dialog_section, dynamic, icon, level_class, level_mark, local_and_utc,
+    prose,
 };
 use crate::format::{Level, json_name, or_unknown};
 use crate::router::{Page, Router};
@@ -22,7 +23,11 @@ pub(crate) fn identity_table(
     type Field = (&'static str, fn(&ExpectedZnode) -> String);
     let fields: [Field; 5] = [
         ("path", |znode| znode.path.to_string()),
-        ("session", |znode| znode.session.map_or_else(|| "none".to_owned(), |id| id.to_string())),
+        ("session", |znode| {
+            znode
+                .session
+                .map_or_else(|| "none".to_owned(), |id| id.to_string())
+        }),
         ("czxid", |znode| znode.czxid.to_string()),
         ("version", |znode| znode.version.to_string()),
         ("data", |znode| or_unknown(znode.identity.clone())),
@@ -39,7 +44,9 @@ pub(crate) fn identity_table(
         }
     };
     let has_data = seen.identity.is_some() || now.is_some_and(|now| now.identity.is_some());
-    let fields = fields.into_iter().filter(|(name, _)| has_data || *name != "data");
+    let fields = fields
+        .into_iter()
+        .filter(|(name, _)| has_data || *name != "data");
     let rows: Vec<_> = fields.map(row).collect();
     let created = seen.created;
     view! {
@@ -78,8 +85,8 @@ pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
         view! { <li><span class="verb">{verb}</span> <span class="mono">{rest}</span></li> }
     };
     let steps = view! { <ol class="steps">{plan.steps.iter().map(step).collect_view()}</ol> };
-    let guards =
-        (!plan.guards.is_empty()).then(|| dialog_section("Final checks", sentences(&plan.guards, "guards")));
+    let guards = (!plan.guards.is_empty())
+        .then(|| dialog_section("Final checks", sentences(&plan.guards, "guards")));
     view! { {dialog_section("Steps", steps)} {guards} }
 }
 
@@ -100,12 +107,18 @@ pub(crate) fn warning_list(warnings: &[PlanMessage]) -> impl IntoView + use<> {
     };
     (!warnings.is_empty()).then(|| {
         let rows = warnings.iter().map(row).collect_view();
-        dialog_section("Risks", view! { <ul class="sentences warnings">{rows}</ul> })
+        dialog_section(
+            "Risks",
+            view! { <ul class="sentences warnings">{rows}</ul> },
+        )
     })
 }
 
 /// `done` describes the result of a successful action.
-pub(crate) fn result_panel(result: &ExecutionResult, done: impl Fn() -> String + Send + 'static) -> AnyView {
+pub(crate) fn result_panel(
+    result: &ExecutionResult,
+    done: impl Fn() -> String + Send + 'static,
+) -> AnyView {
     let router = expect_context::<Router>();
     let (level, title) = match result.outcome {
         Outcome::Done if result.gone == Some(false) => (Level::Watch, dynamic(done).into_any()),
@@ -119,7 +132,11 @@ pub(crate) fn result_panel(result: &ExecutionResult, done: impl Fn() -> String +
         (None, _) => None,
     };
     let gone = result.gone.map(|gone| {
-        let text = if gone { "The holder has released the lock." } else { text::STILL_HOLDS };
+        let text = if gone {
+            "The holder has released the lock."
+        } else {
+            text::STILL_HOLDS
+        };
         view! { <p data-testid="plan-gone" data-gone=gone.to_string()>{text}</p> }
     });
     let created = result.created.clone().map(|path| {
@@ -155,18 +172,25 @@ pub(crate) fn result_panel(result: &ExecutionResult, done: impl Fn() -> String +
 const INITIAL_ROWS: usize = 20;
 
 /// `now` is the new plan, if it differs.
-pub(crate) fn znode_table(old: &[ExpectedZnode], now: Option<&[ExpectedZnode]>) -> impl IntoView + use<> {
+pub(crate) fn znode_table(
+    old: &[ExpectedZnode],
+    now: Option<&[ExpectedZnode]>,
+) -> impl IntoView + use<> {
     let mut rows: Vec<(ExpectedZnode, Option<&'static str>)> = match now {
         None => old.iter().map(|znode| (znode.clone(), None)).collect(),
         Some(now) => {
             let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
             let new_keys: HashSet<_> = now.iter().map(key).collect();
             let old_keys: HashSet<_> = old.iter().map(key).collect();
-            let old = old
-                .iter()
-                .map(|znode| (znode.clone(), (!new_keys.contains(&key(znode))).then_some("deleted")));
+            let old = old.iter().map(|znode| {
+                (
+                    znode.clone(),
+                    (!new_keys.contains(&key(znode))).then_some("deleted"),
+                )
+            });
             let new = now.iter().filter(|znode| !old_keys.contains(&key(znode)));
-            old.chain(new.map(|znode| (znode.clone(), Some("new")))).collect()
+            old.chain(new.map(|znode| (znode.clone(), Some("new"))))
+                .collect()
         }
     };
     // Differences first.
@@ -216,8 +240,12 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
         .into_any()
     };
     let (rows, more) = collapsible_rows(excluded.to_vec(), row);
-    (!excluded.is_empty())
-        .then(|| dialog_section("Not included", view! { <ul class="excluded">{rows}</ul> {more} }))
+    (!excluded.is_empty()).then(|| {
+        dialog_section(
+            "Not included",
+            view! { <ul class="excluded">{rows}</ul> {more} },
+        )
+    })
 }
 
 /// Returns the first rows, and the button that shows all.

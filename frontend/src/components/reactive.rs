@@ -32,7 +32,10 @@ where
     K: Clone + Eq + Hash + Send + Sync + 'static,
     V: IntoView + 'static,
 {
-    rows(Box::new(keys), Arc::new(move |key, index| render(key, index).into_any()))
+    rows(
+        Box::new(keys),
+        Arc::new(move |key, index| render(key, index).into_any()),
+    )
 }
 
 type Keys<K> = Box<dyn Fn() -> Vec<K> + Send + Sync>;

@@ -38,7 +38,10 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let close = move || reviews.open.set(None);
     // Keep the dialog open while the result is unknown.
     let dismiss = move || {
-        if !matches!(*stage.read_untracked(), Stage::Working(_) | Stage::ResultUnknown(..)) {
+        if !matches!(
+            *stage.read_untracked(),
+            Stage::Working(_) | Stage::ResultUnknown(..)
+        ) {
             close();
         }
     };
@@ -70,22 +73,55 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
     // Opens the review of an alternative to the refused action.
     let alternative = move || match review.get_value() {
-        Review { cluster, subject, action: Action::GiveBack(action), seen } => {
-            let action = Action::GiveBack(GiveBack { force: true, ..action });
-            reviews.open.set(Some(Review { cluster, subject, action, seen }));
+        Review {
+            cluster,
+            subject,
+            action: Action::GiveBack(action),
+            seen,
+        } => {
+            let action = Action::GiveBack(GiveBack {
+                force: true,
+                ..action
+            });
+            reviews.open.set(Some(Review {
+                cluster,
+                subject,
+                action,
+                seen,
+            }));
         }
-        Review { cluster, action: Action::DeleteTree(tree), .. } => {
+        Review {
+            cluster,
+            action: Action::DeleteTree(tree),
+            ..
+        } => {
             close();
             let (subject, select) = (tree.path.clone(), Selection::Tree(SelectedTree { tree }));
-            let request = BulkRequest { action: BulkAction::Delete {}, select };
-            after_dialog_closes(move || bulk_jobs.review(BulkReview { cluster, subject, request }));
+            let request = BulkRequest {
+                action: BulkAction::Delete {},
+                select,
+            };
+            after_dialog_closes(move || {
+                bulk_jobs.review(BulkReview {
+                    cluster,
+                    subject,
+                    request,
+                })
+            });
         }
         _ => {}
     };
     let undo = move |audit_id: String| {
-        let Review { cluster, subject, .. } = review.get_value();
+        let Review {
+            cluster, subject, ..
+        } = review.get_value();
         close();
-        let restore = Review { cluster, subject, action: Action::Restore(Restore { audit_id }), seen: None };
+        let restore = Review {
+            cluster,
+            subject,
+            action: Action::Restore(Restore { audit_id }),
+            seen: None,
+        };
         after_dialog_closes(move || reviews.open.set(Some(restore)));
     };
     let send = move || reviews.execute(review.get_value(), stage, fields.request(key.get_value()));
@@ -100,24 +136,35 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         if changed.get() {
             return Some("Review the change first.".to_owned());
         }
-        let Stage::Ready(plan) = stage.get() else { return Some(String::new()) };
-        cluster.disabled_reason.get().or_else(|| match approval_state() {
-            Some(ApprovalState::Waiting) => Some("Not approved yet.".to_owned()),
-            Some(ApprovalState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
-            Some(ApprovalState::Approved) | None => {
-                fields.validation_error(&plan.requirements, plan.confirmation())
-            }
-        })
+        let Stage::Ready(plan) = stage.get() else {
+            return Some(String::new());
+        };
+        cluster
+            .disabled_reason
+            .get()
+            .or_else(|| match approval_state() {
+                Some(ApprovalState::Waiting) => Some("Not approved yet.".to_owned()),
+                Some(ApprovalState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
+                Some(ApprovalState::Approved) | None => {
+                    fields.validation_error(&plan.requirements, plan.confirmation())
+                }
+            })
     };
     let needs_approval = Memo::new(move |_| {
-        shown_plan.read().as_ref().is_some_and(|plan| plan.requirements.approvals > 0)
+        shown_plan
+            .read()
+            .as_ref()
+            .is_some_and(|plan| plan.requirements.approvals > 0)
             && approval_state() != Some(ApprovalState::Approved)
     });
     let form = ConfirmForm {
         testid_prefix: "plan",
         fields,
         requirements: Memo::new(move |_| {
-            shown_plan.read().as_ref().map(|plan| (plan.requirements.clone(), plan.confirmation().cloned()))
+            shown_plan
+                .read()
+                .as_ref()
+                .map(|plan| (plan.requirements.clone(), plan.confirmation().cloned()))
         }),
         disabled_reason: Signal::derive(disabled_reason),
         // An approval is valid only for its reason and ticket.
@@ -148,8 +195,14 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
 
     let has_plan = Memo::new(move |_| stage.read().plan().is_some());
-    let plan_summary =
-        move || Some(summary(target, &review.read_value(), &shown_plan.read().as_ref()?.plan, gone));
+    let plan_summary = move || {
+        Some(summary(
+            target,
+            &review.read_value(),
+            &shown_plan.read().as_ref()?.plan,
+            gone,
+        ))
+    };
     let waiting_for_holder = move || {
         (waits_for_holder && matches!(*stage.read(), Stage::Working(_)))
             .then(|| view! { <p class="soft" role="status">{text::WAITING_FOR_HOLDER}</p> })
@@ -174,16 +227,20 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
                 (Action::Release(_), Some(released)) => holds_now(target, released),
                 _ => None,
             };
-            holders.unwrap_or_else(|| format!("{}.", text::result_message(action, &review.target_name())))
+            holders.unwrap_or_else(|| {
+                format!("{}.", text::result_message(action, &review.target_name()))
+            })
         })
     };
     let close_button = NodeRef::new();
     focus_without_scrolling(close_button);
     let result = move || {
         let stage = stage.read();
-        let Stage::Finished(result) = &*stage else { return None };
-        let can_undo =
-            matches!(action, "delete" | "delete_tree" | "set_data") && result.outcome == Outcome::Done;
+        let Stage::Finished(result) = &*stage else {
+            return None;
+        };
+        let can_undo = matches!(action, "delete" | "delete_tree" | "set_data")
+            && result.outcome == Outcome::Done;
         let audit_id = result.audit_id.clone();
         Some(view! {
             <div class="sheet-read">
@@ -217,7 +274,13 @@ fn problem(
 ) -> Option<AnyView> {
     let again = |label: &'static str| button("plan-look-again", label, review_again);
     let changed = |body: &str, button| {
-        problem_banner(Level::Warn, "plan-changed", "This has changed since you opened it.", body, button)
+        problem_banner(
+            Level::Warn,
+            "plan-changed",
+            "This has changed since you opened it.",
+            body,
+            button,
+        )
     };
     let banner = match stage {
         Stage::Planning | Stage::Ready(_) | Stage::Working(_) | Stage::Finished(_) => return None,
@@ -226,22 +289,44 @@ fn problem(
         Stage::Changed(_, Err(error)) => changed(&error.message(), again("Review again")),
         Stage::Refused(error) => {
             let alternative = match error.code() {
-                Some(RefusalCode::OwnerAlive) => Some(button("plan-force", "Plan by force…", alternative)),
-                Some(RefusalCode::UseBulk) => Some(button("plan-bulk", "Delete in batches…", alternative)),
+                Some(RefusalCode::OwnerAlive) => {
+                    Some(button("plan-force", "Plan by force…", alternative))
+                }
+                Some(RefusalCode::UseBulk) => {
+                    Some(button("plan-bulk", "Delete in batches…", alternative))
+                }
                 _ => None,
             };
             let buttons = view! { {again("Review again")} {alternative} }.into_any();
-            problem_banner(Level::Warn, "plan-refused", "This is not possible", &error.message(), buttons)
+            problem_banner(
+                Level::Warn,
+                "plan-refused",
+                "This is not possible",
+                &error.message(),
+                buttons,
+            )
         }
         Stage::NotExecuted(_, error) => {
             let button = again("Continue");
-            problem_banner(Level::Warn, "plan-held", "Nothing was changed", &error.message(), button)
+            problem_banner(
+                Level::Warn,
+                "plan-held",
+                "Nothing was changed",
+                &error.message(),
+                button,
+            )
         }
         Stage::StepUpRequired(_) => step_up_banner("plan-prove", send),
         Stage::ResultUnknown(_, error) => {
             let body = format!("{} {}", error.message(), text::OUTCOME_UNKNOWN_BODY);
             let retry = button("plan-ask-again", "Retry", send);
-            problem_banner(Level::Critical, "plan-silent", "Result unknown", &body, retry)
+            problem_banner(
+                Level::Critical,
+                "plan-silent",
+                "Result unknown",
+                &body,
+                retry,
+            )
         }
     };
     Some(banner)

@@ -47,7 +47,10 @@ pub(crate) fn time_chart(
 }
 
 fn paths(shapes: Vec<Shape>) -> impl IntoView {
-    shapes.into_iter().map(|(class, path)| view! { <path class=class d=path></path> }).collect_view()
+    shapes
+        .into_iter()
+        .map(|(class, path)| view! { <path class=class d=path></path> })
+        .collect_view()
 }
 
 /// The position of the pointer in a chart, from 0 to [`CHART_WIDTH`].
@@ -73,7 +76,11 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static, count: i
     };
     let labels = move || {
         let range = range();
-        range.ticks(count, utc_offset_minutes(range.to)).into_iter().map(label).collect_view()
+        range
+            .ticks(count, utc_offset_minutes(range.to))
+            .into_iter()
+            .map(label)
+            .collect_view()
     };
     view! { <svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg> }.into_any()
 }

@@ -49,10 +49,21 @@ impl ListHandle {
     {
         let ticks = RwSignal::new(0_u32);
         let order = Memo::new(move |before: Option<&StableOrder<K, S>>| {
-            let (source, paused, visible) = (source(), self.paused.get(), self.range.get_untracked());
+            let (source, paused, visible) =
+                (source(), self.paused.get(), self.range.get_untracked());
             let (now, tick) = (browser_time_ms(), ticks.get());
             keys.with(|keys| {
-                StableOrder::next(before, OrderInput { keys, source, paused, visible, now, tick })
+                StableOrder::next(
+                    before,
+                    OrderInput {
+                        keys,
+                        source,
+                        paused,
+                        visible,
+                        now,
+                        tick,
+                    },
+                )
             })
         });
         Effect::new(move || {
@@ -75,10 +86,16 @@ impl ListHandle {
     }
 
     pub(crate) fn reveal(self, index: usize) {
-        let Some(element) = self.container.try_get_untracked().flatten() else { return };
+        let Some(element) = self.container.try_get_untracked().flatten() else {
+            return;
+        };
         let height = f64::from(element.client_height());
-        if let Some(top) = scroll_to(index, self.row.get_untracked(), f64::from(element.scroll_top()), height)
-        {
+        if let Some(top) = scroll_to(
+            index,
+            self.row.get_untracked(),
+            f64::from(element.scroll_top()),
+            height,
+        ) {
             element.set_scroll_top(top as i32);
         }
     }
@@ -109,7 +126,10 @@ pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
 ) -> impl IntoView {
     let rows = move |range: Memo<Range<usize>>| {
         let row = move |key: K, index: ReadSignal<usize>| {
-            render(key, Signal::derive(move || range.read().start + index.get()))
+            render(
+                key,
+                Signal::derive(move || range.read().start + index.get()),
+            )
         };
         keyed_rows(move || slice(range.get()), row)
     };
@@ -127,7 +147,8 @@ fn scroll_container(
     let size = RwSignal::new((f64::MAX, 800.0));
     let top = RwSignal::new(0.0);
     let paused = handle.paused;
-    let row = Memo::new(move |_| ROW_HEIGHTS[usize::from(size.get().0 < NARROW_WIDTH && !kind.one_line)]);
+    let row =
+        Memo::new(move |_| ROW_HEIGHTS[usize::from(size.get().0 < NARROW_WIDTH && !kind.one_line)]);
     Effect::new(move || handle.row.set(row.get()));
     let range = Memo::new(move |_| visible(count.get(), row.get(), top.get(), size.get().1));
     Effect::new(move || handle.range.set(range.get()));
@@ -172,9 +193,19 @@ fn scroll_container(
 }
 
 /// For a list on a scrolling page. It grows with its rows, up to a limit in the style sheet.
-pub(crate) fn rows_box(class: &'static str, count: Memo<usize>, rows: impl IntoView + 'static) -> AnyView {
-    let height = move || format!("calc({} * var(--line-height) + var(--head-height))", count.get());
-    view! { <div class=format!("rows-box {class}") style:height=height>{rows.into_any()}</div> }.into_any()
+pub(crate) fn rows_box(
+    class: &'static str,
+    count: Memo<usize>,
+    rows: impl IntoView + 'static,
+) -> AnyView {
+    let height = move || {
+        format!(
+            "calc({} * var(--line-height) + var(--head-height))",
+            count.get()
+        )
+    };
+    view! { <div class=format!("rows-box {class}") style:height=height>{rows.into_any()}</div> }
+        .into_any()
 }
 
 fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
@@ -183,7 +214,10 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
         let Some(element) = element.get() else { return };
         let measured = element.clone();
         let measure = move || {
-            let now = (f64::from(measured.client_width()), f64::from(measured.client_height()));
+            let now = (
+                f64::from(measured.client_width()),
+                f64::from(measured.client_height()),
+            );
             // Hidden lists keep their last size.
             if now.0 > 0.0 {
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
@@ -191,7 +225,8 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
         };
         measure();
         let changed = Closure::<dyn FnMut()>::new(measure);
-        if let Ok(resize_observer) = web_sys::ResizeObserver::new(changed.as_ref().unchecked_ref()) {
+        if let Ok(resize_observer) = web_sys::ResizeObserver::new(changed.as_ref().unchecked_ref())
+        {
             resize_observer.observe(&element);
             observer.set_value(Some((resize_observer, changed)));
         }
@@ -207,18 +242,26 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
 }
 
 pub(crate) fn focused_row() -> Option<web_sys::Element> {
-    document().active_element()?.closest("[data-row]").ok().flatten()
+    document()
+        .active_element()?
+        .closest("[data-row]")
+        .ok()
+        .flatten()
 }
 
 /// Starts with the first row if none has the focus.
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
-    let next = current.as_ref().map_or_else(|| find_element("[data-row]"), |row| sibling(row, forward));
+    let next = current
+        .as_ref()
+        .map_or_else(|| find_element("[data-row]"), |row| sibling(row, forward));
     let has_rows = current.is_some() || next.is_some();
     set_focus(next);
     has_rows
 }
 
 pub(crate) fn slice_rows<K: Clone>(keys: &[K], range: Range<usize>) -> Vec<K> {
-    keys.get(range.start..range.end.min(keys.len())).map(<[K]>::to_vec).unwrap_or_default()
+    keys.get(range.start..range.end.min(keys.len()))
+        .map(<[K]>::to_vec)
+        .unwrap_or_default()
 }

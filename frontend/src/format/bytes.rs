@@ -53,11 +53,18 @@ impl ZnodeData {
     /// The valid formats, the most readable first.
     pub fn formats(&self) -> Vec<DataFormat> {
         let text = self.text();
-        let json = text.filter(|text| json::is_valid(text, self.truncated)).map(|_| DataFormat::Json);
+        let json = text
+            .filter(|text| json::is_valid(text, self.truncated))
+            .map(|_| DataFormat::Json);
         let plain = text.map(text_format);
         let formats = if !self.is_printable() {
             let protobuf = protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf);
-            [protobuf, Some(DataFormat::Hex), Some(DataFormat::Base64), plain]
+            [
+                protobuf,
+                Some(DataFormat::Hex),
+                Some(DataFormat::Base64),
+                plain,
+            ]
         } else if text.is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
             [json, plain, Some(DataFormat::Hex), Some(DataFormat::Base64)]
         } else {
@@ -69,7 +76,8 @@ impl ZnodeData {
     /// Whether it is UTF-8 without control characters.
     pub fn is_printable(&self) -> bool {
         let is_unprintable = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
-        self.text().is_some_and(|text| !text.contains(is_unprintable))
+        self.text()
+            .is_some_and(|text| !text.contains(is_unprintable))
     }
 
     /// Stops soon after `max` bytes of text. Formats that are not valid for the data are empty.
@@ -84,24 +92,35 @@ impl ZnodeData {
             DataFormat::Hex => hex(&self.bytes, max),
             DataFormat::Base64 => {
                 let lines = self.bytes[..self.bytes.len().min(max)].chunks(57);
-                lines.map(|line| STANDARD.encode(line)).collect::<Vec<_>>().join("\n")
+                lines
+                    .map(|line| STANDARD.encode(line))
+                    .collect::<Vec<_>>()
+                    .join("\n")
             }
         }
     }
 
     /// `None` if it is not UTF-8.
     fn text(&self) -> Option<&str> {
-        if self.truncated { truncated_text(&self.bytes) } else { std::str::from_utf8(&self.bytes).ok() }
+        if self.truncated {
+            truncated_text(&self.bytes)
+        } else {
+            std::str::from_utf8(&self.bytes).ok()
+        }
     }
 }
 
 fn text_format(text: &str) -> DataFormat {
     let trimmed = text.trim();
     let is_entry = |line: &str| {
-        let key = line.split_once(':').filter(|(_, value)| value.is_empty() || value.starts_with(' '));
+        let key = line
+            .split_once(':')
+            .filter(|(_, value)| value.is_empty() || value.starts_with(' '));
         line.starts_with("- ") || key.is_some_and(|(key, _)| !key.contains(' '))
     };
-    let mut entries = trimmed.lines().filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
+    let mut entries = trimmed
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
     if trimmed.starts_with('<') && trimmed.ends_with('>') {
         DataFormat::Xml
     } else if trimmed.starts_with("---\n") || (trimmed.contains('\n') && entries.all(is_entry)) {
@@ -118,10 +137,26 @@ fn hex(data: &[u8], max: usize) -> String {
         if text.len() > max {
             break;
         }
-        let digits = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x} ")).collect::<String>();
+        let digits = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .map(|byte| format!("{byte:02x} "))
+                .collect::<String>()
+        };
         let (left, right) = line.split_at(line.len().min(8));
-        text.push_str(&format!("{:06x}  {:24} {:24} ", index * 16, digits(left), digits(right)));
-        text.extend(line.iter().map(|byte| if (0x20..0x7f).contains(byte) { *byte as char } else { '·' }));
+        text.push_str(&format!(
+            "{:06x}  {:24} {:24} ",
+            index * 16,
+            digits(left),
+            digits(right)
+        ));
+        text.extend(line.iter().map(|byte| {
+            if (0x20..0x7f).contains(byte) {
+                *byte as char
+            } else {
+                '·'
+            }
+        }));
         text.push('\n');
     }
     text
@@ -132,7 +167,10 @@ mod tests {
     use super::*;
 
     fn stored(bytes: &[u8]) -> ZnodeData {
-        ZnodeData { bytes: bytes.to_vec(), ..ZnodeData::default() }
+        ZnodeData {
+            bytes: bytes.to_vec(),
+            ..ZnodeData::default()
+        }
     }
 
     #[test]
@@ -168,21 +206,40 @@ mod tests {
     fn base64_is_padded_and_wrapped() {
         let base64 = |data: &[u8]| stored(data).render(DataFormat::Base64, usize::MAX);
         assert_eq!(base64(b"fo"), "Zm8=");
-        assert_eq!(base64(&[0xff; 58]).lines().map(str::len).collect::<Vec<_>>(), [76, 4]);
+        assert_eq!(
+            base64(&[0xff; 58])
+                .lines()
+                .map(str::len)
+                .collect::<Vec<_>>(),
+            [76, 4]
+        );
     }
 
     #[test]
     fn invisible_characters_are_escaped() {
-        assert_eq!(escape_invisible("a\u{202e}b\u{1b}c\n"), "a\\u{202e}b\\u{1b}c\n");
-        assert_eq!(stored(b"\"\x1b\"").render(DataFormat::Text, 10), "\"\\u{1b}\"");
+        assert_eq!(
+            escape_invisible("a\u{202e}b\u{1b}c\n"),
+            "a\\u{202e}b\\u{1b}c\n"
+        );
+        assert_eq!(
+            stored(b"\"\x1b\"").render(DataFormat::Text, 10),
+            "\"\\u{1b}\""
+        );
     }
 
     #[test]
     fn text_may_end_within_a_character() {
         let text = "é".repeat(10);
-        let data = ZnodeData { truncated: true, ..stored(&text.as_bytes()[..9]) };
+        let data = ZnodeData {
+            truncated: true,
+            ..stored(&text.as_bytes()[..9])
+        };
         assert_eq!(data.render(DataFormat::Text, usize::MAX), "éééé");
         assert!(!stored(&text.as_bytes()[..9]).is_printable());
-        assert_eq!(data.render(DataFormat::Text, 2), "éé", "it is longer than the limit if there is more");
+        assert_eq!(
+            data.render(DataFormat::Text, 2),
+            "éé",
+            "it is longer than the limit if there is more"
+        );
     }
 }

@@ -28,7 +28,10 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     let (before, after) = (split_lines(before), split_lines(after));
     let mut lines = Vec::new();
     let mut push = |kind, range: &[Line]| {
-        lines.extend(range.iter().map(|line| DiffLine { kind, text: line.display() }));
+        lines.extend(range.iter().map(|line| DiffLine {
+            kind,
+            text: line.display(),
+        }));
     };
     let (mut next_before, mut next_after) = (0, 0);
     for (same_before, same_after) in common_lines(&before, &after) {
@@ -110,8 +113,15 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
     let mut regions: Vec<MergeRegion> = Vec::new();
     let mut push = |start: [usize; 3], end: [usize; 3]| {
         let text = |version: usize| region_text(&texts[version][start[version]..end[version]]);
-        let region = MergeRegion { original: text(0), theirs: text(1), yours: text(2) };
-        match regions.last_mut().filter(|last| last.changed_by() == region.changed_by()) {
+        let region = MergeRegion {
+            original: text(0),
+            theirs: text(1),
+            yours: text(2),
+        };
+        match regions
+            .last_mut()
+            .filter(|last| last.changed_by() == region.changed_by())
+        {
             Some(last) => {
                 last.original.append(region.original);
                 last.theirs.append(region.theirs);
@@ -174,8 +184,16 @@ struct Line<'a> {
 
 impl Line<'_> {
     fn display(&self) -> String {
-        let text = if self.depth > 0 { self.text.trim() } else { self.text.trim_end_matches('\n') };
-        format!("{}{}", "  ".repeat(self.depth.min(MAX_INDENTATION)), escape_invisible(text))
+        let text = if self.depth > 0 {
+            self.text.trim()
+        } else {
+            self.text.trim_end_matches('\n')
+        };
+        format!(
+            "{}{}",
+            "  ".repeat(self.depth.min(MAX_INDENTATION)),
+            escape_invisible(text)
+        )
     }
 }
 
@@ -184,7 +202,9 @@ fn split_lines(text: &str) -> Vec<Line<'_>> {
     if is_single_line && (text.starts_with('{') || text.starts_with("[{")) {
         return split_json(text);
     }
-    text.split_inclusive('\n').map(|text| Line { text, depth: 0 }).collect()
+    text.split_inclusive('\n')
+        .map(|text| Line { text, depth: 0 })
+        .collect()
 }
 
 /// Splits the text where indented JSON has line breaks.
@@ -192,7 +212,10 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
     let (mut lines, mut start, mut depth) = (Vec::new(), 0, 0_usize);
     let mut end_line = |end: usize, depth: usize| {
         if start < end {
-            lines.push(Line { text: &text[start..end], depth });
+            lines.push(Line {
+                text: &text[start..end],
+                depth,
+            });
             start = end;
         }
     };
@@ -223,10 +246,17 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
 
 /// The positions of lines that both texts contain, in order.
 fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
-    let start = before.iter().zip(after).take_while(|(before, after)| before == after).count();
+    let start = before
+        .iter()
+        .zip(after)
+        .take_while(|(before, after)| before == after)
+        .count();
     let (before, after) = (&before[start..], &after[start..]);
-    let same_at_end =
-        before.iter().rev().zip(after.iter().rev()).take_while(|(before, after)| before == after);
+    let same_at_end = before
+        .iter()
+        .rev()
+        .zip(after.iter().rev())
+        .take_while(|(before, after)| before == after);
     let end = same_at_end.count();
     let (before, after) = (&before[..before.len() - end], &after[..after.len() - end]);
 
@@ -249,7 +279,9 @@ fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> 
         for removed in 0..=edits {
             let mut line = after_edit(reached.last(), removed);
             let same = |line: usize| {
-                before.get(line).is_some_and(|before| after.get(line + edits - 2 * removed) == Some(before))
+                before
+                    .get(line)
+                    .is_some_and(|before| after.get(line + edits - 2 * removed) == Some(before))
             };
             while same(line) {
                 line += 1;
@@ -278,7 +310,11 @@ fn trace_back(reached: &[Vec<usize>], mut removed: usize) -> Vec<(usize, usize)>
     for edits in (0..reached.len()).rev() {
         let previous = edits.checked_sub(1).map(|edits| &reached[edits]);
         let start = after_edit(previous, removed);
-        common.extend((start..reached[edits][removed]).rev().map(|line| (line, line + edits - 2 * removed)));
+        common.extend(
+            (start..reached[edits][removed])
+                .rev()
+                .map(|line| (line, line + edits - 2 * removed)),
+        );
         if previous.is_some_and(|previous| previous.get(removed) != Some(&start)) {
             removed -= 1;
         }
@@ -301,14 +337,21 @@ mod tests {
             DiffKind::Added => '+',
         };
         let lines = diff_lines(before, after);
-        lines.iter().map(|line| format!("{}{}", sign(line.kind), line.text)).collect::<Vec<_>>().join(" ")
+        lines
+            .iter()
+            .map(|line| format!("{}{}", sign(line.kind), line.text))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     fn join(
         regions: &[MergeRegion],
         version: impl Fn(&MergeRegion) -> Option<&RegionText>,
     ) -> Option<String> {
-        regions.iter().map(|region| Some(version(region)?.text.as_str())).collect()
+        regions
+            .iter()
+            .map(|region| Some(version(region)?.text.as_str()))
+            .collect()
     }
 
     fn merged(original: &str, theirs: &str, yours: &str) -> Option<String> {
@@ -324,7 +367,10 @@ mod tests {
     #[test]
     fn smallest_difference_is_found() {
         assert_eq!(summary("a\nb\nc\n", "a\nx\nc\n"), "=a -b +x =c");
-        assert_eq!(summary("a\nb\nc\na\nb\nb\na\n", "c\nb\na\nb\na\nc\n"), "-a -b =c +b =a =b -b =a +c");
+        assert_eq!(
+            summary("a\nb\nc\na\nb\nb\na\n", "c\nb\na\nb\na\nc\n"),
+            "-a -b =c +b =a =b -b =a +c"
+        );
         assert_eq!(summary("", "a"), "+a");
         assert_eq!(summary("a", "a\n"), "-a +a");
         assert_eq!(summary("", ""), "");
@@ -333,7 +379,10 @@ mod tests {
     #[test]
     fn single_line_json_is_compared_by_member() {
         let (before, after) = (r#"{"a":1,"b":{"c":"x,}"}}"#, r#"{"a":1,"b":{"c":"y"}}"#);
-        assert_eq!(summary(before, after), r#"={ =  "a":1, =  "b":{ -    "c":"x,}" +    "c":"y" =  } =}"#);
+        assert_eq!(
+            summary(before, after),
+            r#"={ =  "a":1, =  "b":{ -    "c":"x,}" +    "c":"y" =  } =}"#
+        );
     }
 
     #[test]
@@ -341,13 +390,23 @@ mod tests {
         const LEVELS: usize = 100_000;
         let nested = |inner: &str| format!("{{{}{inner}{}", "[".repeat(LEVELS), "]".repeat(LEVELS));
         let lines = diff_lines(&nested("1"), &nested("2"));
-        assert_eq!(lines.iter().filter(|line| line.kind != DiffKind::Same).count(), 2);
+        assert_eq!(
+            lines
+                .iter()
+                .filter(|line| line.kind != DiffKind::Same)
+                .count(),
+            2
+        );
         assert!(lines.iter().all(|line| line.text.len() < 100));
     }
 
     #[test]
     fn very_different_texts_are_replaced() {
-        let text = |from: usize| (from..from + 50_000).map(|line| format!("{line}\n")).collect::<String>();
+        let text = |from: usize| {
+            (from..from + 50_000)
+                .map(|line| format!("{line}\n"))
+                .collect::<String>()
+        };
         let lines = diff_lines(&text(0), &text(50_000));
         assert_eq!(
             (lines.len(), lines[0].kind, lines[50_000].kind),
@@ -360,15 +419,31 @@ mod tests {
         let original = r#"{"max_batch":200,"retry_limit":5,"timeout_ms":3000}"#;
         let theirs = original.replace("200", "500");
         let yours = original.replace("3000", "5000");
-        assert_eq!(merged(original, &theirs, &yours), Some(theirs.replace("3000", "5000")));
-        assert_eq!(merged(original, &theirs, &original.replace("200", "100")), None);
+        assert_eq!(
+            merged(original, &theirs, &yours),
+            Some(theirs.replace("3000", "5000"))
+        );
+        assert_eq!(
+            merged(original, &theirs, &original.replace("200", "100")),
+            None
+        );
     }
 
     #[test]
     fn neighbouring_changes_are_merged() {
-        assert_eq!(merged("a\nb\nc\n", "A\nb\nC\n", "a\nB\nc\n").as_deref(), Some("A\nB\nC\n"));
-        assert_eq!(merged("a\nb\n", "b\nc\n", "a\nB\n").as_deref(), Some("B\nc\n"));
-        assert_eq!(merged("a\nb\n", "a\nB", "a\nb\nc\n"), None, "`B` and `c` would be on one line");
+        assert_eq!(
+            merged("a\nb\nc\n", "A\nb\nC\n", "a\nB\nc\n").as_deref(),
+            Some("A\nB\nC\n")
+        );
+        assert_eq!(
+            merged("a\nb\n", "b\nc\n", "a\nB\n").as_deref(),
+            Some("B\nc\n")
+        );
+        assert_eq!(
+            merged("a\nb\n", "a\nB", "a\nb\nc\n"),
+            None,
+            "`B` and `c` would be on one line"
+        );
         assert_eq!(merged("a\n", "a\nb\n", "a\nc\n"), None);
         let both = merge_lines("a\nb\nc\n", "1\n2\nc\n", "3\n4\nc\n");
         assert_eq!(both.len(), 2, "one choice for neighbouring conflicts");

@@ -33,26 +33,50 @@ impl Draft {
 
     fn as_text(data: &[u8]) -> Option<Self> {
         let stored = std::str::from_utf8(data).ok()?;
-        let text = stored.strip_prefix(BOM).unwrap_or(stored).replace("\r\n", "\n");
-        let encoding = Encoding::Text { has_bom: stored.starts_with(BOM), is_crlf: stored.contains("\r\n") };
+        let text = stored
+            .strip_prefix(BOM)
+            .unwrap_or(stored)
+            .replace("\r\n", "\n");
+        let encoding = Encoding::Text {
+            has_bom: stored.starts_with(BOM),
+            is_crlf: stored.contains("\r\n"),
+        };
         let draft = Self { encoding, text };
-        let is_binary = draft.text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
+        let is_binary = draft
+            .text
+            .contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
         // Mixed line ends would change.
         (!is_binary && draft.data()? == data).then_some(draft)
     }
 
     fn as_base64(data: &[u8]) -> Self {
-        Self { encoding: Encoding::Base64, text: STANDARD.encode(data) }
+        Self {
+            encoding: Encoding::Base64,
+            text: STANDARD.encode(data),
+        }
     }
 
     /// `None` if the text is not valid base64.
     pub fn data(&self) -> Option<Vec<u8>> {
         match self.encoding {
             Encoding::Text { has_bom, is_crlf } => {
-                let text = if is_crlf { self.text.replace('\n', "\r\n") } else { self.text.clone() };
-                Some(if has_bom { format!("{BOM}{text}") } else { text }.into_bytes())
+                let text = if is_crlf {
+                    self.text.replace('\n', "\r\n")
+                } else {
+                    self.text.clone()
+                };
+                Some(
+                    if has_bom {
+                        format!("{BOM}{text}")
+                    } else {
+                        text
+                    }
+                    .into_bytes(),
+                )
             }
-            Encoding::Base64 => STANDARD.decode(self.text.split_whitespace().collect::<String>()).ok(),
+            Encoding::Base64 => STANDARD
+                .decode(self.text.split_whitespace().collect::<String>())
+                .ok(),
         }
     }
 
@@ -86,24 +110,42 @@ impl Merge {
     pub fn new(original: &Draft, theirs: &Draft, yours: &Draft) -> Option<Self> {
         if original.is_text() && theirs.is_text() && yours.is_text() {
             let is_unchanged = yours.encoding == original.encoding;
-            let encoding = if is_unchanged { theirs.encoding } else { yours.encoding };
+            let encoding = if is_unchanged {
+                theirs.encoding
+            } else {
+                yours.encoding
+            };
             let regions = merge_lines(&original.text, &theirs.text, &yours.text);
             return Some(Self { encoding, regions });
         }
         // Binary data cannot be merged by line.
         let whole = |draft: &Draft| {
             let data = draft.data()?;
-            Some(RegionText { lines: vec![format_size(data.len() as u64)], text: STANDARD.encode(data) })
+            Some(RegionText {
+                lines: vec![format_size(data.len() as u64)],
+                text: STANDARD.encode(data),
+            })
         };
-        let region = MergeRegion { original: whole(original)?, theirs: whole(theirs)?, yours: whole(yours)? };
-        Some(Self { encoding: Encoding::Base64, regions: vec![region] })
+        let region = MergeRegion {
+            original: whole(original)?,
+            theirs: whole(theirs)?,
+            yours: whole(yours)?,
+        };
+        Some(Self {
+            encoding: Encoding::Base64,
+            regions: vec![region],
+        })
     }
 
     /// `choose` returns the version to use for a region that both sides changed. `None` until all are chosen.
     pub fn result(&self, choose: impl Fn(&MergeRegion) -> Option<RegionText>) -> Option<Draft> {
-        let text = |region: &MergeRegion| Some(region.merged().cloned().or_else(|| choose(region))?.text);
+        let text =
+            |region: &MergeRegion| Some(region.merged().cloned().or_else(|| choose(region))?.text);
         let text = self.regions.iter().map(text).collect::<Option<String>>()?;
-        Some(Draft { encoding: self.encoding, text })
+        Some(Draft {
+            encoding: self.encoding,
+            text,
+        })
     }
 }
 
@@ -114,15 +156,26 @@ mod tests {
     use super::*;
 
     fn data() -> impl Strategy<Value = Vec<u8>> {
-        let text =
-            prop::sample::select(vec!["a", "\n", "\r\n", "\r", "\u{feff}", "\u{fc}", "\0", "\t", "{}"]);
+        let text = prop::sample::select(vec![
+            "a", "\n", "\r\n", "\r", "\u{feff}", "\u{fc}", "\0", "\t", "{}",
+        ]);
         let text = prop::collection::vec(text, 0..8).prop_map(|parts| parts.concat().into_bytes());
         let lines = prop::collection::vec("[a-z\u{e9}]{0,3}\r\n", 0..8);
-        prop_oneof![any::<Vec<u8>>(), text, lines.prop_map(|lines| lines.concat().into_bytes())]
+        prop_oneof![
+            any::<Vec<u8>>(),
+            text,
+            lines.prop_map(|lines| lines.concat().into_bytes())
+        ]
     }
 
     fn merged(original: &[u8], theirs: &[u8], yours: &[u8]) -> Option<Vec<u8>> {
-        Merge::new(&Draft::new(original), &Draft::new(theirs), &Draft::new(yours))?.result(|_| None)?.data()
+        Merge::new(
+            &Draft::new(original),
+            &Draft::new(theirs),
+            &Draft::new(yours),
+        )?
+        .result(|_| None)?
+        .data()
     }
 
     #[test]
@@ -131,28 +184,53 @@ mod tests {
             assert!(Draft::new(text.as_bytes()).is_text(), "{text:?}");
         }
         let gzip = [0x1f, 0x8b, 8, 0];
-        for data in [&gzip[..], b"a\r\nb\n", b"a\rb", b"a\0", b"\xe4\xf6", b"\xac\xed\0\x05t\0\x01a"] {
+        for data in [
+            &gzip[..],
+            b"a\r\nb\n",
+            b"a\rb",
+            b"a\0",
+            b"\xe4\xf6",
+            b"\xac\xed\0\x05t\0\x01a",
+        ] {
             assert!(!Draft::new(data).is_text(), "{data:?}");
         }
         assert_eq!(
-            Draft { text: "Y W\nI=".to_owned(), ..Draft::as_base64(b"") }.data(),
+            Draft {
+                text: "Y W\nI=".to_owned(),
+                ..Draft::as_base64(b"")
+            }
+            .data(),
             Some(b"ab".to_vec())
         );
-        assert_eq!(Draft { text: "?".to_owned(), ..Draft::as_base64(b"") }.data(), None);
+        assert_eq!(
+            Draft {
+                text: "?".to_owned(),
+                ..Draft::as_base64(b"")
+            }
+            .data(),
+            None
+        );
     }
 
     #[test]
     fn json_must_stay_valid() {
-        let [json, broken, text] = ["{\"a\": 1}", "{\"a\": 1", "a"].map(|text| Draft::new(text.as_bytes()));
+        let [json, broken, text] =
+            ["{\"a\": 1}", "{\"a\": 1", "a"].map(|text| Draft::new(text.as_bytes()));
         assert_eq!(json.format(&text), Ok("JSON"));
         assert_eq!(broken.format(&text), Ok("text"));
-        assert_eq!(broken.format(&json), Err("EOF while parsing an object at line 1 column 7".to_owned()));
+        assert_eq!(
+            broken.format(&json),
+            Err("EOF while parsing an object at line 1 column 7".to_owned())
+        );
         assert_eq!(Draft::new(b"\0").format(&json), Ok("base64"));
     }
 
     #[test]
     fn merge_keeps_line_ends() {
-        assert_eq!(merged(b"a\nb\nc\n", b"a\r\nb\r\nC\r\n", b"A\nb\nc\n"), Some(b"A\r\nb\r\nC\r\n".to_vec()));
+        assert_eq!(
+            merged(b"a\nb\nc\n", b"a\r\nb\r\nC\r\n", b"A\nb\nc\n"),
+            Some(b"A\r\nb\r\nC\r\n".to_vec())
+        );
         assert_eq!(merged(b"a\0", b"b\0", b"a\0"), Some(b"b\0".to_vec()));
         assert_eq!(merged(b"a\0", b"b\0", b"c"), None);
     }
@@ -164,7 +242,10 @@ mod tests {
         let merge = Merge::new(&original, &theirs, &yours).unwrap();
         assert_eq!(merge.result(|_| None), None);
         let result = |draft: Option<Draft>| draft.map(|draft| draft.text);
-        assert_eq!(result(merge.result(|region| Some(region.yours.clone()))).as_deref(), Some("a\nx\nC"));
+        assert_eq!(
+            result(merge.result(|region| Some(region.yours.clone()))).as_deref(),
+            Some("a\nx\nC")
+        );
     }
 
     proptest! {

@@ -16,13 +16,21 @@ const MAX_SUFFIX_LENGTH: usize = 12;
 /// Returns the part that is truncated first, the last two segments, and the suffix that always stays.
 pub fn split_path(path: &str) -> (&str, &str, &str) {
     let (head, tail) = path.split_at(path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at));
-    let (tail, end) = if tail.chars().count() > SHORT_PATH_LENGTH { split_name(tail) } else { (tail, "") };
+    let (tail, end) = if tail.chars().count() > SHORT_PATH_LENGTH {
+        split_name(tail)
+    } else {
+        (tail, "")
+    };
     (head, tail, end)
 }
 
 /// Returns the part that may be truncated and the suffix that stays.
 pub fn split_name(name: &str) -> (&str, &str) {
-    let from = name.char_indices().rev().nth(MAX_SUFFIX_LENGTH - 1).map_or(0, |(at, _)| at);
+    let from = name
+        .char_indices()
+        .rev()
+        .nth(MAX_SUFFIX_LENGTH - 1)
+        .map_or(0, |(at, _)| at);
     let word = name
         .char_indices()
         .rev()
@@ -39,18 +47,34 @@ pub fn short_session(session: SessionId) -> String {
 
 /// The name that a client has given itself.
 pub fn identity_name(identity: Option<&str>) -> Option<String> {
-    identity.filter(|identity| !identity.trim().is_empty()).map(escape_invisible)
+    identity
+        .filter(|identity| !identity.trim().is_empty())
+        .map(escape_invisible)
 }
 
 /// The client's own name, its address, its session or its znode.
 pub fn member_name(member: &Member) -> String {
-    let unnamed = if member.has_stat() { &member.name } else { "owner unknown" };
-    client_name(member.identity.as_deref(), member.client.as_ref(), member.session, unnamed)
+    let unnamed = if member.has_stat() {
+        &member.name
+    } else {
+        "owner unknown"
+    };
+    client_name(
+        member.identity.as_deref(),
+        member.client.as_ref(),
+        member.session,
+        unnamed,
+    )
 }
 
 pub fn contender_name(contender: &RecordedContender) -> String {
     let identity = contender.identity.as_deref();
-    client_name(identity, contender.client.as_ref(), contender.session, &contender.name)
+    client_name(
+        identity,
+        contender.client.as_ref(),
+        contender.session,
+        &contender.name,
+    )
 }
 
 fn client_name(
@@ -100,7 +124,10 @@ pub fn browser_name(agent: &str) -> String {
         let major: String = version.chars().take_while(char::is_ascii_digit).collect();
         Some(format!("{name} {major}"))
     });
-    let system = SYSTEMS.iter().find(|(token, _)| agent.contains(token)).map(|(_, name)| *name);
+    let system = SYSTEMS
+        .iter()
+        .find(|(token, _)| agent.contains(token))
+        .map(|(_, name)| *name);
     match (browser, system) {
         (Some(browser), Some(system)) => format!("{} on {system}", browser.trim_end()),
         (Some(browser), None) => browser.trim_end().to_owned(),
@@ -115,13 +142,29 @@ mod tests {
     #[test]
     fn name_keeps_its_number() {
         for (name, head, end) in [
-            ("_c_9c440514-d9ad-lock-0000000041", "_c_9c440514-d9ad-lock-", "0000000041"),
-            ("af214da01b1a__lock__0000000007", "af214da01b1a__lock__", "0000000007"),
+            (
+                "_c_9c440514-d9ad-lock-0000000041",
+                "_c_9c440514-d9ad-lock-",
+                "0000000041",
+            ),
+            (
+                "af214da01b1a__lock__0000000007",
+                "af214da01b1a__lock__",
+                "0000000007",
+            ),
             ("billing-worker-07", "billing-worker-", "07"),
             ("short", "", "short"),
-            ("8655a3c35b1b49e3b27f40ec34836fcd", "8655a3c35b1b49e3b27f", "40ec34836fcd"),
+            (
+                "8655a3c35b1b49e3b27f40ec34836fcd",
+                "8655a3c35b1b49e3b27f",
+                "40ec34836fcd",
+            ),
             ("ends-with-a-dash-", "ends-", "with-a-dash-"),
-            ("\u{90ae}\u{4ef6}-\u{9650}\u{5236}", "\u{90ae}\u{4ef6}-", "\u{9650}\u{5236}"),
+            (
+                "\u{90ae}\u{4ef6}-\u{9650}\u{5236}",
+                "\u{90ae}\u{4ef6}-",
+                "\u{9650}\u{5236}",
+            ),
             ("", "", ""),
         ] {
             assert_eq!(split_name(name), (head, end));
@@ -130,12 +173,19 @@ mod tests {
 
     #[test]
     fn path_keeps_its_last_two_segments() {
-        assert_eq!(split_path("/app/locks/billing"), ("/app", "/locks/billing", ""));
+        assert_eq!(
+            split_path("/app/locks/billing"),
+            ("/app", "/locks/billing", "")
+        );
         assert_eq!(split_path("/jobs"), ("", "/jobs", ""));
         assert_eq!(split_path("/"), ("", "/", ""));
         assert_eq!(
             split_path("/app/locks/billing/_c_9c440514-d9ad-lock-0000000041"),
-            ("/app/locks", "/billing/_c_9c440514-d9ad-lock-", "0000000041")
+            (
+                "/app/locks",
+                "/billing/_c_9c440514-d9ad-lock-",
+                "0000000041"
+            )
         );
     }
 

@@ -18,8 +18,8 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     while let Some(index) = rest[from..].find(ZONE) {
         let end = from + index + ZONE.len();
         let start = end.checked_sub(EXAMPLE.len());
-        let timestamp =
-            start.and_then(|start| Some((start, parse_timestamp(rest.get(start..end - ZONE.len())?)?)));
+        let timestamp = start
+            .and_then(|start| Some((start, parse_timestamp(rest.get(start..end - ZONE.len())?)?)));
         match timestamp {
             Some((start, millis)) => {
                 parts.extend([TextPart::Text(&rest[..start]), TextPart::Timestamp(millis)]);
@@ -48,10 +48,18 @@ mod tests {
     fn timestamps_are_found() {
         let at = Timestamp(1_769_860_800_000);
         let sentence = format!("ann holds this since {at:#}, and bob since {at:#}");
-        let (first, timestamp) = (TextPart::Text("ann holds this since "), TextPart::Timestamp(at.0));
+        let (first, timestamp) = (
+            TextPart::Text("ann holds this since "),
+            TextPart::Timestamp(at.0),
+        );
         assert_eq!(
             split_timestamps(&sentence),
-            [first, timestamp, TextPart::Text(", and bob since "), timestamp]
+            [
+                first,
+                timestamp,
+                TextPart::Text(", and bob since "),
+                timestamp
+            ]
         );
         assert_eq!(split_timestamps(&format!("{at:#}")), [timestamp]);
     }
@@ -66,8 +74,11 @@ mod tests {
             "since äöüäöüäöüäöü UTC",
             "2026-01-31 UTC ä UTC",
         ] {
-            let expected: Vec<_> =
-                Some(text).filter(|text| !text.is_empty()).map(TextPart::Text).into_iter().collect();
+            let expected: Vec<_> = Some(text)
+                .filter(|text| !text.is_empty())
+                .map(TextPart::Text)
+                .into_iter()
+                .collect();
             assert_eq!(split_timestamps(text), expected, "{text}");
         }
     }

@@ -24,8 +24,13 @@ pub fn event_kind_name(kind: EventKind) -> &'static str {
     }
 }
 
-pub const FILTERABLE_KINDS: [EventKind; 5] =
-    [EventKind::Created, EventKind::Deleted, EventKind::DataChanged, EventKind::Status, EventKind::Action];
+pub const FILTERABLE_KINDS: [EventKind; 5] = [
+    EventKind::Created,
+    EventKind::Deleted,
+    EventKind::DataChanged,
+    EventKind::Status,
+    EventKind::Action,
+];
 
 impl EventFilter {
     /// Invalid terms are collected in `invalid_terms` and ignored.
@@ -38,7 +43,10 @@ impl EventFilter {
                     Err(_) => filter.invalid_terms.push(term.to_owned()),
                 },
                 Some(("type", word)) => {
-                    match FILTERABLE_KINDS.into_iter().find(|kind| event_kind_name(*kind) == word) {
+                    match FILTERABLE_KINDS
+                        .into_iter()
+                        .find(|kind| event_kind_name(*kind) == word)
+                    {
                         Some(kind) => filter.kinds.push(kind),
                         None => filter.invalid_terms.push(term.to_owned()),
                     }
@@ -55,8 +63,9 @@ impl EventFilter {
         }
         let path = event.path.clone().unwrap_or_else(ZnodePath::root);
         let note = event.note.as_deref().unwrap_or_default();
-        let contains =
-            |word: &String| path.as_str().to_lowercase().contains(word) || note.to_lowercase().contains(word);
+        let contains = |word: &String| {
+            path.as_str().to_lowercase().contains(word) || note.to_lowercase().contains(word)
+        };
         (self.kinds.is_empty() || self.kinds.contains(&event.kind))
             && self.paths.iter().all(|pattern| pattern.matches(&path))
             && self.words.iter().all(contains)
@@ -64,7 +73,10 @@ impl EventFilter {
 
     /// The deepest znode that contains all matching events. The server filters by it.
     pub fn common_path(&self) -> Option<ZnodePath> {
-        self.paths.first().map(PathPattern::literal_prefix).filter(|path| !path.is_root())
+        self.paths
+            .first()
+            .map(PathPattern::literal_prefix)
+            .filter(|path| !path.is_root())
     }
 }
 
@@ -77,13 +89,22 @@ mod tests {
     fn event(kind: EventKind, path: &str) -> Event {
         let path = ZnodePath::parse(path).ok();
         let note = Some("Outcome done".to_owned());
-        Event { seq: 1, at: Timestamp(0), kind, path, zxid: None, previous_zxid: None, note }
+        Event {
+            seq: 1,
+            at: Timestamp(0),
+            kind,
+            path,
+            zxid: None,
+            previous_zxid: None,
+            note,
+        }
     }
 
     #[test]
     fn plain_path_includes_descendants() {
-        let accepts =
-            |filter: &str, path: &str| EventFilter::parse(filter).accepts(&event(EventKind::Created, path));
+        let accepts = |filter: &str, path: &str| {
+            EventFilter::parse(filter).accepts(&event(EventKind::Created, path))
+        };
         assert!(accepts("path:/jobs", "/jobs"));
         assert!(accepts("path:/jobs/", "/jobs/mail/item-1"));
         assert!(!accepts("path:/jobs", "/jobsite"));
@@ -117,7 +138,11 @@ mod tests {
 
     #[test]
     fn common_path_ends_at_first_wildcard() {
-        let root = |text: &str| EventFilter::parse(text).common_path().map(|path| path.to_string());
+        let root = |text: &str| {
+            EventFilter::parse(text)
+                .common_path()
+                .map(|path| path.to_string())
+        };
         assert_eq!(root("path:/jobs/ma*/x"), Some("/jobs".to_owned()));
         assert_eq!(root("path:/**"), None);
         assert_eq!(root("mail"), None);

@@ -13,13 +13,19 @@ pub struct Highlight {
 
 impl Highlight {
     pub fn new(now: i64) -> Self {
-        Self { count: 0, changed_at: now }
+        Self {
+            count: 0,
+            changed_at: now,
+        }
     }
 
     #[must_use]
     pub fn changed(self, now: i64) -> Self {
         let was_quiet = !(0..MIN_QUIET_MS).contains(&(now - self.changed_at));
-        Self { count: self.count.wrapping_add(u32::from(was_quiet)), changed_at: now }
+        Self {
+            count: self.count.wrapping_add(u32::from(was_quiet)),
+            changed_at: now,
+        }
     }
 }
 
@@ -33,8 +39,9 @@ mod tests {
         let first = Highlight::new(start - MIN_QUIET_MS).changed(start);
         assert_eq!(first.count, 1);
         assert_eq!(Highlight::new(start).changed(start + 1).count, 0);
-        let again =
-            (1..100).fold(first, |highlight, step| highlight.changed(start + step * (MIN_QUIET_MS - 1)));
+        let again = (1..100).fold(first, |highlight, step| {
+            highlight.changed(start + step * (MIN_QUIET_MS - 1))
+        });
         assert_eq!(again.count, 1);
         assert_eq!(again.changed(start + 100 * MIN_QUIET_MS).count, 2);
     }

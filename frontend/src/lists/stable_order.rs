@@ -39,9 +39,21 @@ pub struct StableOrder<K, S> {
 impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
     pub fn next(before: Option<&Self>, input: OrderInput<'_, K, S>) -> Self {
         let before = before.filter(|before| before.source == input.source);
-        let OrderInput { keys: new_keys, source, paused, visible, now, tick } = input;
-        let finished =
-            |keys, last_change| Self { keys, next_update_ms: None, source, target: None, last_change };
+        let OrderInput {
+            keys: new_keys,
+            source,
+            paused,
+            visible,
+            now,
+            tick,
+        } = input;
+        let finished = |keys, last_change| Self {
+            keys,
+            next_update_ms: None,
+            source,
+            target: None,
+            last_change,
+        };
         let Some(before) = before else {
             return finished(new_keys.to_vec(), (0, tick));
         };
@@ -49,7 +61,10 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
         if paused || keys == new_keys {
             return finished(keys, before.last_change);
         }
-        let target = before.target.as_ref().map(|target| merge_order(target, new_keys));
+        let target = before
+            .target
+            .as_ref()
+            .map(|target| merge_order(target, new_keys));
         let (last_time, last_tick) = before.last_change;
         let wait = match target {
             // Content that arrives between two ticks brings no new rows.
@@ -60,16 +75,27 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
                 .then(|| last_time + REORDER_INTERVAL_MS - now),
         };
         if wait.is_some() {
-            return Self { next_update_ms: wait, target, ..finished(keys, before.last_change) };
+            return Self {
+                next_update_ms: wait,
+                target,
+                ..finished(keys, before.last_change)
+            };
         }
         let target = target.unwrap_or_else(|| new_keys.to_vec());
         let keys = step_towards(&keys, &target, visible);
         if keys == target {
             // Newer changes wait for the next reordering.
             let next_update = (keys != new_keys).then_some(REORDER_INTERVAL_MS);
-            return Self { next_update_ms: next_update, ..finished(keys, (now, tick)) };
+            return Self {
+                next_update_ms: next_update,
+                ..finished(keys, (now, tick))
+            };
         }
-        Self { next_update_ms: Some(0), target: Some(target), ..finished(keys, (now, tick)) }
+        Self {
+            next_update_ms: Some(0),
+            target: Some(target),
+            ..finished(keys, (now, tick))
+        }
     }
 }
 
@@ -98,7 +124,9 @@ fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<
     let visible = visible.start.min(length)..visible.end.min(length);
     let visible_now: HashSet<&K> = shown[visible.clone()].iter().collect();
     let visible_after: HashSet<&K> = target[visible.clone()].iter().collect();
-    let enter = visible.clone().filter(|index| !visible_now.contains(&target[*index]));
+    let enter = visible
+        .clone()
+        .filter(|index| !visible_now.contains(&target[*index]));
     let leave: HashMap<&K, usize> = target
         .iter()
         .enumerate()
@@ -120,7 +148,14 @@ mod tests {
     type Order = StableOrder<u32, u8>;
 
     fn input(keys: &[u32], now: i64) -> OrderInput<'_, u32, u8> {
-        OrderInput { keys, source: 0, paused: false, visible: 0..10, now, tick: 0 }
+        OrderInput {
+            keys,
+            source: 0,
+            paused: false,
+            visible: 0..10,
+            now,
+            tick: 0,
+        }
     }
 
     fn reversed(keys: &[u32]) -> Vec<u32> {
@@ -130,9 +165,18 @@ mod tests {
     #[test]
     fn new_source_resets_order() {
         let first = Order::next(None, input(&[2, 1], 5_000));
-        assert_eq!((first.keys.as_slice(), first.next_update_ms), (&[2, 1][..], None));
-        let other =
-            Order::next(Some(&first), OrderInput { source: 1, paused: true, ..input(&[1, 2], 5_000) });
+        assert_eq!(
+            (first.keys.as_slice(), first.next_update_ms),
+            (&[2, 1][..], None)
+        );
+        let other = Order::next(
+            Some(&first),
+            OrderInput {
+                source: 1,
+                paused: true,
+                ..input(&[1, 2], 5_000)
+            },
+        );
         assert_eq!(other.keys, [1, 2]);
     }
 
@@ -140,19 +184,40 @@ mod tests {
     fn reordering_is_rate_limited() {
         let first = Order::next(None, input(&[1, 2, 3], 5_000));
         let second = Order::next(Some(&first), input(&[3, 1, 2], 6_000));
-        assert_eq!((second.keys.as_slice(), second.next_update_ms), (&[3, 1, 2][..], None));
+        assert_eq!(
+            (second.keys.as_slice(), second.next_update_ms),
+            (&[3, 1, 2][..], None)
+        );
         let third = Order::next(Some(&second), input(&[4, 1, 2, 3], 6_400));
-        assert_eq!((third.keys.as_slice(), third.next_update_ms), (&[3, 1, 2, 4][..], Some(600)));
+        assert_eq!(
+            (third.keys.as_slice(), third.next_update_ms),
+            (&[3, 1, 2, 4][..], Some(600))
+        );
         let fourth = Order::next(Some(&third), input(&[4, 1, 2, 3], 7_000));
-        assert_eq!((fourth.keys.as_slice(), fourth.next_update_ms), (&[4, 1, 2, 3][..], None));
+        assert_eq!(
+            (fourth.keys.as_slice(), fourth.next_update_ms),
+            (&[4, 1, 2, 3][..], None)
+        );
     }
 
     #[test]
     fn paused_list_keeps_its_order() {
         let first = Order::next(None, input(&[1, 2, 3], 5_000));
-        let paused = Order::next(Some(&first), OrderInput { paused: true, ..input(&[3, 2, 4, 1], 9_000) });
-        assert_eq!((paused.keys.as_slice(), paused.next_update_ms), (&[1, 2, 3, 4][..], None));
-        assert_eq!(Order::next(Some(&paused), input(&[3, 2, 4, 1], 9_001)).keys, [3, 2, 4, 1]);
+        let paused = Order::next(
+            Some(&first),
+            OrderInput {
+                paused: true,
+                ..input(&[3, 2, 4, 1], 9_000)
+            },
+        );
+        assert_eq!(
+            (paused.keys.as_slice(), paused.next_update_ms),
+            (&[1, 2, 3, 4][..], None)
+        );
+        assert_eq!(
+            Order::next(Some(&paused), input(&[3, 2, 4, 1], 9_001)).keys,
+            [3, 2, 4, 1]
+        );
         assert_eq!(merge_order(&["a", "b"], &["b"]), ["b"]);
         assert_eq!(merge_order::<&str>(&[], &["b", "a"]), ["b", "a"]);
     }
@@ -164,12 +229,33 @@ mod tests {
         let mut order = Order::next(None, input(&new_keys, 0));
         for tick in 1..10 {
             let before: HashSet<u32> = order.keys[..10].iter().copied().collect();
-            order = Order::next(Some(&order), OrderInput { tick, ..input(&target, 5_000) });
+            order = Order::next(
+                Some(&order),
+                OrderInput {
+                    tick,
+                    ..input(&target, 5_000)
+                },
+            );
             // Content that arrives before the next tick brings no more rows.
-            let again = Order::next(Some(&order), OrderInput { tick, ..input(&target, 5_050) });
-            assert_eq!((&again.keys, again.next_update_ms), (&order.keys, order.next_update_ms.map(|_| 0)));
-            let entered = order.keys[..10].iter().filter(|key| !before.contains(key)).count();
-            assert!(entered <= MAX_ENTERING_ROWS, "{entered} rows entered at once");
+            let again = Order::next(
+                Some(&order),
+                OrderInput {
+                    tick,
+                    ..input(&target, 5_050)
+                },
+            );
+            assert_eq!(
+                (&again.keys, again.next_update_ms),
+                (&order.keys, order.next_update_ms.map(|_| 0))
+            );
+            let entered = order.keys[..10]
+                .iter()
+                .filter(|key| !before.contains(key))
+                .count();
+            assert!(
+                entered <= MAX_ENTERING_ROWS,
+                "{entered} rows entered at once"
+            );
             let mut sorted = order.keys.clone();
             sorted.sort_unstable();
             assert_eq!(sorted, new_keys, "no row is lost or duplicated");
@@ -191,13 +277,22 @@ mod tests {
         let mut tick = 0;
         while order.next_update_ms == Some(0) {
             tick += 1;
-            order = Order::next(Some(&order), OrderInput { tick, ..input(&later, 5_050) });
+            order = Order::next(
+                Some(&order),
+                OrderInput {
+                    tick,
+                    ..input(&later, 5_050)
+                },
+            );
         }
         let target: Vec<u32> = (0..40).rev().chain(60..70).collect();
         assert_eq!(
             (order.keys.as_slice(), order.next_update_ms),
             (target.as_slice(), Some(REORDER_INTERVAL_MS))
         );
-        assert_eq!(Order::next(Some(&order), input(&later, 6_050)).next_update_ms, Some(0));
+        assert_eq!(
+            Order::next(Some(&order), input(&later, 6_050)).next_update_ms,
+            Some(0)
+        );
     }
 }

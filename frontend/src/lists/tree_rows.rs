@@ -62,7 +62,9 @@ pub fn parent_path(path: &str) -> Option<&str> {
 
 pub fn ancestors(path: &str) -> Vec<String> {
     let mut ancestors: Vec<String> =
-        std::iter::successors(parent_path(path), |path| parent_path(path)).map(str::to_owned).collect();
+        std::iter::successors(parent_path(path), |path| parent_path(path))
+            .map(str::to_owned)
+            .collect();
     ancestors.reverse();
     ancestors
 }
@@ -77,13 +79,18 @@ impl Row {
 
     /// The path, or a placeholder for an unloaded row. Placeholders contain `\0`, so they never equal a path.
     pub fn key(&self) -> String {
-        self.path().unwrap_or_else(|| format!("{}\0{}", self.parent, self.index))
+        self.path()
+            .unwrap_or_else(|| format!("{}\0{}", self.parent, self.index))
     }
 }
 
 impl TreeRows {
     pub fn new(open: BTreeMap<String, Directory>) -> Self {
-        let mut tree = Self { runs: Vec::new(), directories: open, length: 0 };
+        let mut tree = Self {
+            runs: Vec::new(),
+            directories: open,
+            length: 0,
+        };
         tree.push("", 0, 0, 1, 1);
         tree.append_children("/", 1);
         tree
@@ -92,18 +99,33 @@ impl TreeRows {
     fn push(&mut self, parent: &str, depth: usize, from: usize, length: usize, siblings: usize) {
         if length > 0 {
             let parent = parent.to_owned();
-            self.runs.push(Run { first_row: self.length, parent, depth, from, length, siblings });
+            self.runs.push(Run {
+                first_row: self.length,
+                parent,
+                depth,
+                from,
+                length,
+                siblings,
+            });
             self.length += length;
         }
     }
 
     fn append_children(&mut self, path: &str, depth: usize) {
-        let Some(directory) = self.directories.get(path) else { return };
+        let Some(directory) = self.directories.get(path) else {
+            return;
+        };
         let total = directory.total.max(directory.start + directory.names.len());
         let mut open_children: Vec<(usize, String)> = Vec::new();
-        let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
+        let prefix = if path == "/" {
+            "/".to_owned()
+        } else {
+            format!("{path}/")
+        };
         for (child, _) in self.directories.range(prefix.clone()..) {
-            let Some(name) = child.strip_prefix(&prefix) else { break };
+            let Some(name) = child.strip_prefix(&prefix) else {
+                break;
+            };
             if name.is_empty() || name.contains('/') {
                 continue;
             }
@@ -132,22 +154,38 @@ impl TreeRows {
 
     /// The runs in a range of rows, each with the indexes of its children in that range.
     fn runs_in(&self, range: Range<usize>) -> impl Iterator<Item = (&Run, Range<usize>)> {
-        self.runs.iter().take_while(move |run| run.first_row < range.end).filter_map(move |run| {
-            let child = |row: usize| run.from + row.saturating_sub(run.first_row).min(run.length);
-            let children = child(range.start)..child(range.end);
-            (!children.is_empty()).then_some((run, children))
-        })
+        self.runs
+            .iter()
+            .take_while(move |run| run.first_row < range.end)
+            .filter_map(move |run| {
+                let child =
+                    |row: usize| run.from + row.saturating_sub(run.first_row).min(run.length);
+                let children = child(range.start)..child(range.end);
+                (!children.is_empty()).then_some((run, children))
+            })
     }
 
     pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
-        self.runs_in(range).flat_map(|(run, children)| children.map(|index| self.row(run, index))).collect()
+        self.runs_in(range)
+            .flat_map(|(run, children)| children.map(|index| self.row(run, index)))
+            .collect()
     }
 
     fn row(&self, run: &Run, index: usize) -> Row {
-        let loaded =
-            |directory: &Directory| directory.names.get(index.checked_sub(directory.start)?).cloned();
+        let loaded = |directory: &Directory| {
+            directory
+                .names
+                .get(index.checked_sub(directory.start)?)
+                .cloned()
+        };
         let name = self.directories.get(&run.parent).and_then(loaded);
-        Row { parent: run.parent.clone(), name, index, siblings: run.siblings, depth: run.depth }
+        Row {
+            parent: run.parent.clone(),
+            name,
+            index,
+            siblings: run.siblings,
+            depth: run.depth,
+        }
     }
 
     /// `None` if the path is in a closed directory or not loaded.
@@ -162,14 +200,22 @@ impl TreeRows {
         let index = directory.start + loaded;
         let has_child =
             |run: &&Run| run.parent == parent && (run.from..run.from + run.length).contains(&index);
-        self.runs.iter().find(has_child).map(|run| run.first_row + index - run.from)
+        self.runs
+            .iter()
+            .find(has_child)
+            .map(|run| run.first_row + index - run.from)
     }
 
     /// The range of children that is visible, by directory.
     pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
         let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
-        for (run, part) in self.runs_in(range).filter(|(run, _)| !run.parent.is_empty()) {
-            let merged = shown.entry(run.parent.clone()).or_insert_with(|| part.clone());
+        for (run, part) in self
+            .runs_in(range)
+            .filter(|(run, _)| !run.parent.is_empty())
+        {
+            let merged = shown
+                .entry(run.parent.clone())
+                .or_insert_with(|| part.clone());
             *merged = merged.start.min(part.start)..merged.end.max(part.end);
         }
         shown
@@ -177,7 +223,12 @@ impl TreeRows {
 }
 
 /// The start of a window that includes the visible rows; `None` if the current one does.
-pub fn next_window_start(shown: &Range<usize>, start: usize, limit: usize, total: usize) -> Option<usize> {
+pub fn next_window_start(
+    shown: &Range<usize>,
+    start: usize,
+    limit: usize,
+    total: usize,
+) -> Option<usize> {
     if total <= limit && start == 0 {
         return None;
     }
@@ -186,7 +237,11 @@ pub fn next_window_start(shown: &Range<usize>, start: usize, limit: usize, total
         return None;
     }
     let middle = (shown.start + shown.end) / 2;
-    Some(middle.saturating_sub(limit / 2).min(total.saturating_sub(1)))
+    Some(
+        middle
+            .saturating_sub(limit / 2)
+            .min(total.saturating_sub(1)),
+    )
 }
 
 #[cfg(test)]
@@ -194,14 +249,24 @@ mod tests {
     use super::*;
 
     fn directory(total: usize, start: usize, names: &[&str]) -> Directory {
-        Directory { total, start, names: names.iter().map(|name| (*name).to_owned()).collect() }
+        Directory {
+            total,
+            start,
+            names: names.iter().map(|name| (*name).to_owned()).collect(),
+        }
     }
 
     fn tree() -> TreeRows {
         TreeRows::new(BTreeMap::from([
-            ("/".to_owned(), directory(3, 0, &["app", "jobs", "zookeeper"])),
+            (
+                "/".to_owned(),
+                directory(3, 0, &["app", "jobs", "zookeeper"]),
+            ),
             ("/app".to_owned(), directory(2, 0, &["locks", "locks2"])),
-            ("/app/locks".to_owned(), directory(1000, 500, &["x-500", "x-501"])),
+            (
+                "/app/locks".to_owned(),
+                directory(1000, 500, &["x-500", "x-501"]),
+            ),
         ]))
     }
 
@@ -214,10 +279,28 @@ mod tests {
         let tree = tree();
         assert_eq!(tree.len(), 1 + 3 + 2 + 1000);
         let first = paths(&tree, 0..4);
-        assert_eq!(first, [Some("/".into()), Some("/app".into()), Some("/app/locks".into()), None]);
+        assert_eq!(
+            first,
+            [
+                Some("/".into()),
+                Some("/app".into()),
+                Some("/app/locks".into()),
+                None
+            ]
+        );
         let last: Vec<_> = paths(&tree, 1003..1006);
-        assert_eq!(last, [Some("/app/locks2".into()), Some("/jobs".into()), Some("/zookeeper".into())]);
-        assert_eq!(tree.rows(503..504)[0].path(), Some("/app/locks/x-500".to_owned()));
+        assert_eq!(
+            last,
+            [
+                Some("/app/locks2".into()),
+                Some("/jobs".into()),
+                Some("/zookeeper".into())
+            ]
+        );
+        assert_eq!(
+            tree.rows(503..504)[0].path(),
+            Some("/app/locks/x-500".to_owned())
+        );
         assert_eq!(tree.rows(503..504)[0].depth, 3);
         assert_eq!(tree.rows(503..504)[0].siblings, 1000);
     }
@@ -225,9 +308,13 @@ mod tests {
     #[test]
     fn path_maps_to_its_row() {
         let tree = tree();
-        for (path, at) in
-            [("/", 0), ("/app", 1), ("/app/locks", 2), ("/app/locks/x-501", 504), ("/jobs", 1004)]
-        {
+        for (path, at) in [
+            ("/", 0),
+            ("/app", 1),
+            ("/app/locks", 2),
+            ("/app/locks/x-501", 504),
+            ("/jobs", 1004),
+        ] {
             assert_eq!(tree.position(path), Some(at), "{path}");
             assert_eq!(tree.rows(at..at + 1)[0].path().as_deref(), Some(path));
         }

@@ -13,7 +13,10 @@ pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<us
     let shown = (height.max(0.0) / row_height).ceil() as usize + 1;
     // If the list has become shorter, show its end until the browser scrolls.
     let first = first.min(count.saturating_sub(1));
-    let end = first.saturating_add(shown).saturating_add(OVERSCAN).min(count);
+    let end = first
+        .saturating_add(shown)
+        .saturating_add(OVERSCAN)
+        .min(count);
     first.saturating_sub(OVERSCAN)..end
 }
 

@@ -9,8 +9,8 @@ use zooscope_protocol::{Action, Node, View};
 use crate::browser::throttled;
 use crate::components::{
     Dynamic, Icon, Submission, age, change_count, countdown, dynamic, empty_state, error_state,
-    identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
-    plan_details, prose, skeleton, when,
+    identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc,
+    path_text, plan_details, prose, skeleton, when,
 };
 use crate::format::{Level, json_name};
 use crate::router::{Page, Route, Router};
@@ -53,7 +53,12 @@ pub(crate) fn Approvals() -> impl IntoView {
     let all = move || requests.get().and_then(Result::ok).into_iter().flatten();
     let ids = move |group: Group| {
         let is_in_group = move |request: &ApprovalBody| Group::of(user, request) == group;
-        Memo::new(move |_| all().filter(is_in_group).map(|request| request.id).collect::<Vec<_>>())
+        Memo::new(move |_| {
+            all()
+                .filter(is_in_group)
+                .map(|request| request.id)
+                .collect::<Vec<_>>()
+        })
     };
     let selected_id = Memo::new(move |_| router.query("id"));
     let request_card = move |id: String| {
@@ -79,7 +84,11 @@ pub(crate) fn Approvals() -> impl IntoView {
     let body = move || match is_empty.get() {
         None => skeleton(4),
         Some(Err(error)) => error_state("Could not load the requests", error),
-        Some(Ok(true)) => empty_state(Icon::APPROVE, "No pending approvals", text::NO_APPROVALS_BODY),
+        Some(Ok(true)) => empty_state(
+            Icon::APPROVE,
+            "No pending approvals",
+            text::NO_APPROVALS_BODY,
+        ),
         Some(Ok(false)) => Group::ALL.map(list).into_any(),
     };
     view! {
@@ -102,7 +111,12 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
             card.scroll_into_view();
         }
     });
-    let state = move || request.read().as_ref().map_or(ApprovalState::Waiting, |request| request.state);
+    let state = move || {
+        request
+            .read()
+            .as_ref()
+            .map_or(ApprovalState::Waiting, |request| request.state)
+    };
     let action = original.plan.action.name();
     let subject = original.plan.subject.to_string();
     let page = match &original.plan.action {
@@ -114,7 +128,9 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
         | Action::Replay(_)
         | Action::Put(_) => Page::Queue(subject.clone()),
         // The subject of a deleted item is its queue.
-        Action::Delete(target) if target.path != original.plan.subject => Page::Queue(subject.clone()),
+        Action::Delete(target) if target.path != original.plan.subject => {
+            Page::Queue(subject.clone())
+        }
         Action::Delete(_)
         | Action::DeleteTree(_)
         | Action::Create(_)
@@ -178,7 +194,10 @@ fn decision_text(request: &ApprovalBody) -> Option<impl IntoView + use<>> {
 }
 
 /// Compares each znode with its state at the time of the request.
-fn current_state(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> impl IntoView + use<> {
+fn current_state(
+    original: &ApprovalBody,
+    request: Memo<Option<ApprovalBody>>,
+) -> impl IntoView + use<> {
     let user = expect_context::<CurrentUser>();
     let refresh = throttled(move || spawn_local(user.refresh_approvals()));
     let znodes = &original.plan.identities;
@@ -190,7 +209,12 @@ fn current_state(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -
     // The server checks the others.
     let rest = u32::try_from(znodes.len().saturating_sub(MAX_ZNODES)).unwrap_or(u32::MAX);
     let rest = (rest > 0).then(|| view! { <p class="quiet">{text::and_more(rest)}</p> });
-    let changed = Memo::new(move |_| request.read().as_ref().is_some_and(|request| request.changed));
+    let changed = Memo::new(move |_| {
+        request
+            .read()
+            .as_ref()
+            .is_some_and(|request| request.changed)
+    });
     let summary = move || {
         let (level, text) = if changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
@@ -214,7 +238,9 @@ fn znode_comparison(
     let (cluster, path) = (cluster.to_owned(), original.path.clone());
     let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
     let stat = Memo::new(move |_| {
-        view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| (node.stat, node.path.clone())))
+        view.read(|node: &Option<Box<Node>>| {
+            node.as_ref().map(|node| (node.stat, node.path.clone()))
+        })
     });
     let changes = change_count(move || stat.with(|_| ()));
     Effect::new(move || {
@@ -235,7 +261,10 @@ fn znode_comparison(
             identity: None,
         });
         let gone = stat.get() == Some(None);
-        let seen = ExpectedZnode { identity: None, ..before.clone() };
+        let seen = ExpectedZnode {
+            identity: None,
+            ..before.clone()
+        };
         view! {
             {identity_table(&seen, now.as_ref(), "When requested")}
             {gone.then(|| view! { <p class="request-now warn">{level_mark(Level::Warn)} <span>"This znode was deleted."</span></p> })}
@@ -247,14 +276,24 @@ fn znode_comparison(
 fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let reviews = expect_context::<Reviews>();
-    let has_state = move |state| request.read().as_ref().is_some_and(|request| request.state == state);
+    let has_state = move |state| {
+        request
+            .read()
+            .as_ref()
+            .is_some_and(|request| request.state == state)
+    };
     if !user.is_own_request(original) {
         let original = original.clone();
         let is_waiting = move || has_state(ApprovalState::Waiting);
         return when(is_waiting, move || decision_form(&original, request)).into_any();
     }
-    let label =
-        move || if has_state(ApprovalState::Approved) { "Review and execute…" } else { "Review…" };
+    let label = move || {
+        if has_state(ApprovalState::Approved) {
+            "Review and execute…"
+        } else {
+            "Review…"
+        }
+    };
     let resumed = original.clone();
     view! {
         <div class="sheet-actions">
@@ -272,7 +311,10 @@ fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyV
     .into_any()
 }
 
-fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> impl IntoView + use<> {
+fn decision_form(
+    target: &ApprovalBody,
+    request: Memo<Option<ApprovalBody>>,
+) -> impl IntoView + use<> {
     let user = expect_context::<CurrentUser>();
     let toasts = expect_context::<Toasts>();
     let reason = RwSignal::new(String::new());
@@ -283,15 +325,22 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
         (!approver).then_some("Only administrators and approvers can decide.")
     };
     let approve_disabled_reason = move || {
-        let changed = request.read().as_ref().is_some_and(|request| request.changed);
+        let changed = request
+            .read()
+            .as_ref()
+            .is_some_and(|request| request.changed);
         not_approver().or(changed.then_some(text::CHANGED_SINCE_REQUEST))
     };
     let reject_disabled_reason = move || {
-        not_approver().or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
+        not_approver()
+            .or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
     };
     let send = move |approve: bool| {
         let (id, digest) = target.get_value();
-        let body = ApprovalDecision { digest, reason: reason.get_untracked().trim().to_owned() };
+        let body = ApprovalDecision {
+            digest,
+            reason: reason.get_untracked().trim().to_owned(),
+        };
         submission.send(async move {
             let response = api::decide(&id, approve, &body).await;
             let decided = response.inspect_err(|_| spawn_local(user.refresh_approvals()))?;

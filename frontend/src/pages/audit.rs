@@ -10,8 +10,8 @@ use zooscope_protocol::api::{AuditEntry, AuditPage};
 use crate::api::ApiError;
 use crate::browser::scoped_interval;
 use crate::components::{
-    FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc, local_seconds,
-    path_text, segmented_control, skeleton,
+    FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
+    local_seconds, path_text, segmented_control, skeleton,
 };
 use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
@@ -36,20 +36,30 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         view! { <span title=role>{escape_invisible(&entry.who)}</span> }.into_any()
     }),
     // Hidden if there is only one.
-    Column::new("c-cluster soft", "Cluster", |entry| entry.cluster.clone().into_any()),
+    Column::new("c-cluster soft", "Cluster", |entry| {
+        entry.cluster.clone().into_any()
+    }),
     Column::new("c-kind", "Action", |entry| {
         view! { <span class="kind">{text::audit_kind(&entry.kind)}</span> }.into_any()
     }),
-    Column::new("c-path mono", "Path", |entry| entry.path.as_deref().map(path_text).into_any()),
+    Column::new("c-path mono", "Path", |entry| {
+        entry.path.as_deref().map(path_text).into_any()
+    }),
     Column::new("c-why soft fill", "Reason", |entry| {
         let ticket = entry.ticket.as_deref().map(|ticket| {
             view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
         });
-        let reason = entry.reason.as_ref().or(entry.detail.as_ref()).and_then(|reason| reason.lines().next());
+        let reason = entry
+            .reason
+            .as_ref()
+            .or(entry.detail.as_ref())
+            .and_then(|reason| reason.lines().next());
         let reason = escape_invisible(reason.unwrap_or_default());
         view! { <span class="cut" title=reason.clone()>{ticket} {reason.clone()}</span> }.into_any()
     }),
-    Column::new("c-outcome", "Result", |entry| outcome_badge(&entry).into_any()),
+    Column::new("c-outcome", "Result", |entry| {
+        outcome_badge(&entry).into_any()
+    }),
 ];
 
 #[derive(Clone, Debug, Default)]
@@ -84,12 +94,22 @@ impl AuditLog {
                 self.next = next;
             }
             (PageKind::Newest, Some(next)) => {
-                let older = std::mem::take(&mut self.entries).into_iter().filter(|entry| {
-                    entry.seq < next && !page.items.iter().any(|newer| newer.audit_id == entry.audit_id)
-                });
+                let older = std::mem::take(&mut self.entries)
+                    .into_iter()
+                    .filter(|entry| {
+                        entry.seq < next
+                            && !page
+                                .items
+                                .iter()
+                                .any(|newer| newer.audit_id == entry.audit_id)
+                    });
                 let older: Vec<_> = older.collect();
                 // No known entries are left. Continue with the next older page.
-                self.next = if older.is_empty() { Some(next) } else { self.next };
+                self.next = if older.is_empty() {
+                    Some(next)
+                } else {
+                    self.next
+                };
                 self.entries = page.items.into_iter().chain(older).collect();
             }
             (_, next) => (self.entries, self.next) = (page.items, next),
@@ -113,7 +133,9 @@ pub(crate) fn Audit() -> impl IntoView {
     let log = RwSignal::new(AuditLog::default());
     let load = move |kind: PageKind| {
         let filter = filters.get_untracked();
-        let after = (kind == PageKind::Older).then(|| log.read_untracked().next).flatten();
+        let after = (kind == PageKind::Older)
+            .then(|| log.read_untracked().next)
+            .flatten();
         spawn_local(async move {
             let response = api::audit(&filter, after, PAGE_SIZE).await;
             // Ignore responses for other filters.
@@ -136,12 +158,22 @@ pub(crate) fn Audit() -> impl IntoView {
     });
     let refresh = move || {
         if !document().hidden() {
-            load(if log.read_untracked().ready { PageKind::Newest } else { PageKind::Initial });
+            load(if log.read_untracked().ready {
+                PageKind::Newest
+            } else {
+                PageKind::Initial
+            });
         }
     };
     scoped_interval(refresh, REFRESH_INTERVAL);
 
-    let keys = Memo::new(move |_| log.read().entries.iter().map(|entry| entry.seq).collect::<Vec<_>>());
+    let keys = Memo::new(move |_| {
+        log.read()
+            .entries
+            .iter()
+            .map(|entry| entry.seq)
+            .collect::<Vec<_>>()
+    });
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
     let count = Memo::new(move |_| ordered.read().keys.len());
@@ -156,7 +188,11 @@ pub(crate) fn Audit() -> impl IntoView {
 
     let server = expect_context::<Stream>().server.get_untracked();
     let has_several_clusters = server.is_some_and(|server| server.clusters.len() > 1);
-    let class = if has_several_clusters { "t-audit several" } else { "t-audit" };
+    let class = if has_several_clusters {
+        "t-audit several"
+    } else {
+        "t-audit"
+    };
     let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
     // Redraw the list only when this changes, not for each entry.
     let state = Memo::new(move |_| {
@@ -174,11 +210,17 @@ pub(crate) fn Audit() -> impl IntoView {
             "No actions yet",
             "Actions appear here with their user, reason and result.",
         ),
-        (true, true, None) => empty_state(Icon::SEARCH, "No results", "No entry matches these filters."),
+        (true, true, None) => empty_state(
+            Icon::SEARCH,
+            "No results",
+            "No entry matches these filters.",
+        ),
     };
     let error = move || {
         let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()))?;
-        Some(view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> })
+        Some(
+            view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
+        )
     };
     let list = view! {
         <section class="page" aria-label="Audit" data-testid="audit-page">
@@ -199,19 +241,30 @@ pub(crate) fn Audit() -> impl IntoView {
 fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView {
     let outcome = move || {
         let filter = router.query("outcome");
-        text::OUTCOMES.iter().map(|(key, _)| *key).find(|key| *key == filter).unwrap_or_default()
+        text::OUTCOMES
+            .iter()
+            .map(|(key, _)| *key)
+            .find(|key| *key == filter)
+            .unwrap_or_default()
     };
     let kinds = move || {
         let filter = router.query("kind");
         let known = text::AUDIT_KINDS.iter().any(|(kind, _)| *kind == filter);
-        let other = (!known && !filter.is_empty()).then(|| (filter.clone(), text::audit_kind(&filter)));
-        let all = text::AUDIT_KINDS.iter().map(|(kind, label)| ((*kind).to_owned(), (*label).to_owned()));
+        let other =
+            (!known && !filter.is_empty()).then(|| (filter.clone(), text::audit_kind(&filter)));
+        let all = text::AUDIT_KINDS
+            .iter()
+            .map(|(kind, label)| ((*kind).to_owned(), (*label).to_owned()));
         let option = move |(kind, label): (String, String)| {
             let selected = kind == filter;
             view! { <option value=kind selected=selected>{label}</option> }
         };
         let any = (String::new(), "All actions".to_owned());
-        std::iter::once(any).chain(other).chain(all).map(option).collect_view()
+        std::iter::once(any)
+            .chain(other)
+            .chain(all)
+            .map(option)
+            .collect_view()
     };
     let day = move |key: &'static str, label: &'static str| {
         view! {
@@ -247,7 +300,11 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
                 }
             })
         };
-        ["who", "path"].map(chip).into_iter().flatten().collect_view()
+        ["who", "path"]
+            .map(chip)
+            .into_iter()
+            .flatten()
+            .collect_view()
     };
     view! {
         <div class="audit-filters">
@@ -289,7 +346,10 @@ fn query_filters(router: Router) -> String {
     }
     // Days are in local time, and the last one is included.
     for (key, days) in [("from", 0), ("to", 1)] {
-        add(key, &day_start(&router.query(key), days).unwrap_or_default());
+        add(
+            key,
+            &day_start(&router.query(key), days).unwrap_or_default(),
+        );
     }
     text
 }
@@ -304,10 +364,17 @@ fn day_start(day: &str, days_later: u32) -> Option<String> {
     (!date.get_time().is_nan()).then(|| date.to_iso_string().into())
 }
 
-fn row(log: RwSignal<AuditLog>, seq: u64, index: Signal<usize>, selected: Memo<Option<String>>) -> AnyView {
+fn row(
+    log: RwSignal<AuditLog>,
+    seq: u64,
+    index: Signal<usize>,
+    selected: Memo<Option<String>>,
+) -> AnyView {
     let router = expect_context::<Router>();
     // Entries never change.
-    let Some(entry) = log.with_untracked(|log| log.entry(seq).cloned()) else { return ().into_any() };
+    let Some(entry) = log.with_untracked(|log| log.entry(seq).cloned()) else {
+        return ().into_any();
+    };
     let entry = Arc::new(entry);
     let id = StoredValue::new(entry.audit_id.clone());
     let open = move || router.open_beside(Page::Audit(Some(id.get_value())));

@@ -11,8 +11,8 @@ use zooscope_protocol::{Action, Plan, ZnodePath};
 use crate::api::ApiError;
 use crate::browser::scoped_interval;
 use crate::components::{
-    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc, local_time,
-    path_links, plan_details, prose, section, skeleton,
+    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc,
+    local_time, path_links, plan_details, prose, section, skeleton,
 };
 use crate::format::{Level, ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
@@ -28,7 +28,9 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     let entry_id = StoredValue::new(id.clone());
     let load = move || {
         spawn_local(async move {
-            let Some(id) = entry_id.try_get_value() else { return };
+            let Some(id) = entry_id.try_get_value() else {
+                return;
+            };
             let response = api::audit_action(&id).await;
             let _ = action.try_set(Some(response));
         });
@@ -36,7 +38,10 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     load();
     let refresh = move || {
         let is_over = |action: &AuditAction| {
-            action.lines.iter().any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
+            action
+                .lines
+                .iter()
+                .any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
         };
         if !action.with_untracked(|action| matches!(action, Some(Ok(action)) if is_over(action))) {
             load();
@@ -55,8 +60,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         Some(Ok(action)) => entry_body(&action).into_any(),
     };
     let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };
-    let id_with_copy =
-        view! { <span class="mono">{id.clone()} <CopyButton value=id.clone() what="entry ID"/></span> };
+    let id_with_copy = view! { <span class="mono">{id.clone()} <CopyButton value=id.clone() what="entry ID"/></span> };
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="entry-page" data-id=id.clone()>
             {detail_head(title, (), id_with_copy)}
@@ -83,8 +87,10 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
         let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
         section("Before the action", restore_button(action), snapshots)
     });
-    let hint = view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
-    let records = view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
+    let hint =
+        view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
+    let records =
+        view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
     view! {
         {action.lines.last().map(facts)}
         {snapshots}
@@ -95,12 +101,21 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
 
 /// Restores deleted znodes. Ephemeral znodes cannot be restored.
 fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
-    let entry = action.lines.iter().find(|line| line.outcome.as_deref() == Some("done"))?;
-    let snapshot = action.snapshots.iter().find(|snapshot| snapshot.stat.owner().is_none())?;
+    let entry = action
+        .lines
+        .iter()
+        .find(|line| line.outcome.as_deref() == Some("done"))?;
+    let snapshot = action
+        .snapshots
+        .iter()
+        .find(|snapshot| snapshot.stat.owner().is_none())?;
     let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
     let cluster = expect_context::<ClusterState>();
     let (entry_cluster, path) = (entry.cluster.clone(), snapshot.path.clone());
-    let (subject, audit_id) = (path.parent().unwrap_or_else(ZnodePath::root), entry.audit_id.clone());
+    let (subject, audit_id) = (
+        path.parent().unwrap_or_else(ZnodePath::root),
+        entry.audit_id.clone(),
+    );
     let disabled_reason = move || {
         if router.cluster() != entry_cluster {
             return Some(format!(
@@ -110,11 +125,15 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
         cluster.action_disabled_reason(path.as_str(), "restore")
     };
     let press = move || {
-        let action = Action::Restore(Restore { audit_id: audit_id.clone() });
+        let action = Action::Restore(Restore {
+            audit_id: audit_id.clone(),
+        });
         reviews.start(subject.clone(), action, None);
     };
     let button = guarded_button("restore-button", "Restore…", disabled_reason, press);
-    Some(view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> })
+    Some(
+        view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> },
+    )
 }
 
 fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
@@ -125,11 +144,26 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
         })
     };
     let user_name = entry.who.clone();
-    let filter_link = move || router.link(Page::Audit(None)).with("who", &user_name).href();
-    let cluster = if entry.cluster == "*" { "all clusters".to_owned() } else { entry.cluster.clone() };
+    let filter_link = move || {
+        router
+            .link(Page::Audit(None))
+            .with("who", &user_name)
+            .href()
+    };
+    let cluster = if entry.cluster == "*" {
+        "all clusters".to_owned()
+    } else {
+        entry.cluster.clone()
+    };
     let identity = entry.identity.map(|identity| {
-        let session = identity.session.map(|session| format!(" · session {session}")).unwrap_or_default();
-        let text = format!("czxid {} · version {}{session}", identity.czxid, identity.version);
+        let session = identity
+            .session
+            .map(|session| format!(" · session {session}"))
+            .unwrap_or_default();
+        let text = format!(
+            "czxid {} · version {}{session}",
+            identity.czxid, identity.version
+        );
         view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
     });
     let detail = entry.detail.as_deref().map(escape_invisible);
@@ -161,8 +195,11 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
 }
 
 fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
-    let data =
-        ZnodeData { bytes: snapshot.data.0.clone(), truncated: snapshot.truncated, ..ZnodeData::default() };
+    let data = ZnodeData {
+        bytes: snapshot.data.0.clone(),
+        truncated: snapshot.truncated,
+        ..ZnodeData::default()
+    };
     let stat = &snapshot.stat;
     let stat = format!(
         "czxid {} · mzxid {} · version {} · {}",
@@ -176,7 +213,9 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
     let shown = if snapshot.masked && has_data {
         view! { <p class="footnote">{text::DATA_MASKED}</p> }.into_any()
     } else {
-        let truncated = snapshot.truncated.then(|| view! { <p class="footnote">"All data is stored."</p> });
+        let truncated = snapshot
+            .truncated
+            .then(|| view! { <p class="footnote">"All data is stored."</p> });
         view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {truncated} }
             .into_any()
     };

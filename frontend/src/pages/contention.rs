@@ -18,7 +18,8 @@ use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
 use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, utc_offset_minutes};
 use crate::timeline::{
-    CHART_WIDTH, LEVEL_CLASSES, TimeRange, busiest_moment, frame, gap_sides, heat_shapes, level_bounds,
+    CHART_WIDTH, LEVEL_CLASSES, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
+    level_bounds,
 };
 use crate::{api, text};
 
@@ -48,50 +49,89 @@ struct MapState {
 impl MapState {
     fn select(self, name: &str, column: usize) {
         let range = untrack(|| self.history.column(column));
-        let cell = range.map(|range| Cell { name: name.to_owned(), start: range.from });
-        self.cell.maybe_update(|current| std::mem::replace(current, cell.clone()) != cell);
+        let cell = range.map(|range| Cell {
+            name: name.to_owned(),
+            start: range.from,
+        });
+        self.cell
+            .maybe_update(|current| std::mem::replace(current, cell.clone()) != cell);
     }
 
     fn column_of(self, cell: &Cell) -> Option<usize> {
         self.history.map.with(|map| {
-            let map = map.as_ref().filter(|map| (map.from..map.to).contains(&cell.start))?;
-            Some(map.from.millis_until(cell.start).checked_div(map.column_ms)? as usize)
+            let map = map
+                .as_ref()
+                .filter(|map| (map.from..map.to).contains(&cell.start))?;
+            Some(
+                map.from
+                    .millis_until(cell.start)
+                    .checked_div(map.column_ms)? as usize,
+            )
         })
     }
 
     fn column_count(self) -> usize {
-        self.history.map.with_untracked(|map| map.as_ref().map_or(0, |map| map.total.len()))
+        self.history
+            .map
+            .with_untracked(|map| map.as_ref().map_or(0, |map| map.total.len()))
     }
 
     /// Opens the moment of the selected cell in which the most clients waited.
     fn open(self) {
-        let Some(cell) = self.cell.get_untracked() else { return };
-        let Some(range) = untrack(|| self.history.column(self.column_of(&cell)?)) else { return };
+        let Some(cell) = self.cell.get_untracked() else {
+            return;
+        };
+        let Some(range) = untrack(|| self.history.column(self.column_of(&cell)?)) else {
+            return;
+        };
         let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
-            let waits = TimeRange { from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS), ..range };
+            let waits = TimeRange {
+                from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS),
+                ..range
+            };
             let timeline = match is_lock {
-                true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS).await.ok(),
+                true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS)
+                    .await
+                    .ok(),
                 false => None,
             };
             let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
-            self.history.open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
+            self.history
+                .open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
         });
     }
 }
 
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let (router, history) = (expect_context::<Router>(), expect_context::<History>());
-    let map = MapState { history, router, cell: RwSignal::new(None) };
+    let map = MapState {
+        history,
+        router,
+        cell: RwSignal::new(None),
+    };
     let rows = Memo::new(move |_| row_names(summary, history));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
-    let class = move || if is_empty.get() { "summary o-locks none" } else { "summary o-locks" };
+    let class = move || {
+        if is_empty.get() {
+            "summary o-locks none"
+        } else {
+            "summary o-locks"
+        }
+    };
     // While the page shows the past, the time bar has this control.
-    let spans = when(move || !router.is_rewound(), || option_control("Time axis", SPAN, &CHART_SPANS));
+    let spans = when(
+        move || !router.is_rewound(),
+        || option_control("Time axis", SPAN, &CHART_SPANS),
+    );
     let empty_text = move || {
         let is_lock = history.by.get() == ContentionBy::Lock;
-        let text = if is_lock { "No lock is held." } else { "No client was blocked." };
+        let text = if is_lock {
+            "No lock is held."
+        } else {
+            "No client was blocked."
+        };
         is_empty.get().then(|| absence_note(text))
     };
     let error = move || {
@@ -125,11 +165,20 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, String)> {
     let by = history.by.get();
     let mut names: Vec<String> = match by {
-        ContentionBy::Lock => summary.read().top_locks.iter().map(|lock| lock.path.to_string()).collect(),
+        ContentionBy::Lock => summary
+            .read()
+            .top_locks
+            .iter()
+            .map(|lock| lock.path.to_string())
+            .collect(),
         ContentionBy::Client | ContentionBy::Session => Vec::new(),
     };
     history.map.with(|map| {
-        for row in map.iter().flat_map(|map| &map.rows).filter(|row| row.blocked_ms > 0) {
+        for row in map
+            .iter()
+            .flat_map(|map| &map.rows)
+            .filter(|row| row.blocked_ms > 0)
+        {
             if names.len() < MAX_ROWS && !names.contains(&row.name) {
                 names.push(row.name.clone());
             }
@@ -139,12 +188,21 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
 }
 
 fn legend(history: History) -> Option<AnyView> {
-    let column_ms = history.map.with(|map| map.as_ref().map(|map| map.column_ms))?;
+    let column_ms = history
+        .map
+        .with(|map| map.as_ref().map(|map| map.column_ms))?;
     let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
     let labels = bounds.into_iter().chain(["more".to_owned()]);
     let entry = |(class, label): (&str, String)| legend_entry(class, &label);
-    let entries = LEVEL_CLASSES.into_iter().zip(labels).map(entry).collect_view();
-    let title = format!("Time that clients were blocked, per {}", text::round_duration(column_ms));
+    let entries = LEVEL_CLASSES
+        .into_iter()
+        .zip(labels)
+        .map(entry)
+        .collect_view();
+    let title = format!(
+        "Time that clients were blocked, per {}",
+        text::round_duration(column_ms)
+    );
     Some(view! { <p class="legend quiet"><span>{title}</span> {entries}</p> }.into_any())
 }
 
@@ -160,8 +218,7 @@ fn table_head(history: History) -> AnyView {
         ContentionBy::Client => ("Client", false),
         ContentionBy::Session => ("Session", false),
     };
-    let title =
-        |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+    let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
     view! {
         <tr>
             <th scope="col" class="o-path">{name}</th>
@@ -180,7 +237,9 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
     let row_name = name.clone();
     let recorded = Memo::new(move |_| history.row(&row_name));
     let blocked = move || {
-        let is_complete = history.map.with(|map| map.as_ref().is_some_and(|map| map.left_out == 0));
+        let is_complete = history
+            .map
+            .with(|map| map.as_ref().is_some_and(|map| map.left_out == 0));
         match recorded.read().as_ref() {
             Some(row) => format_duration_seconds(row.blocked_ms),
             None if is_complete => format_duration_seconds(0),
@@ -189,7 +248,9 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
     };
     let target = name.clone();
     let href = move || row_route(map.router, by, &target).href();
-    let (mark, state) = (by == ContentionBy::Lock).then(|| lock_state(summary, name.clone())).unzip();
+    let (mark, state) = (by == ContentionBy::Lock)
+        .then(|| lock_state(summary, name.clone()))
+        .unzip();
     let chart = row_chart(map, name.clone(), recorded);
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
@@ -216,14 +277,27 @@ fn row_route(router: Router, by: ContentionBy, name: &str) -> Route {
 /// The worst problem of a lock, and its cells.
 fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
     let own_path = path.clone();
-    let lock =
-        latest(move || summary.read().top_locks.iter().find(|lock| lock.path.as_str() == own_path).cloned());
+    let lock = latest(move || {
+        summary
+            .read()
+            .top_locks
+            .iter()
+            .find(|lock| lock.path.as_str() == own_path)
+            .cloned()
+    });
     let level = move || {
-        let holds = |deadlock: &Deadlock| deadlock.members.iter().any(|member| member.holds.as_str() == path);
+        let holds = |deadlock: &Deadlock| {
+            deadlock
+                .members
+                .iter()
+                .any(|member| member.holds.as_str() == path)
+        };
         if summary.read().deadlocks.iter().any(holds) {
             return Level::Critical;
         }
-        lock.read().as_ref().map_or(Level::Ok, |lock| worst_level(&lock.findings))
+        lock.read()
+            .as_ref()
+            .map_or(Level::Ok, |lock| worst_level(&lock.findings))
     };
     let is_idle = Memo::new(move |_| lock.read().as_ref().is_none_or(|lock| lock.blocked == 0));
     // A lock without contenders may not exist any more.
@@ -234,7 +308,10 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
         <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.blocked)))}</td>
         <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     };
-    (dynamic(move || level_mark(level())).into_any(), cells.into_any())
+    (
+        dynamic(move || level_mark(level())).into_any(),
+        cells.into_any(),
+    )
 }
 
 /// A slider whose positions are the columns of the map.
@@ -245,16 +322,31 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     let name = StoredValue::new(name);
     let column = Memo::new(move |_| {
         let is_here = |cell: &&Cell| cell.name == *name.read_value();
-        map.cell.with(|cell| cell.as_ref().filter(is_here).and_then(|cell| map.column_of(cell)))
+        map.cell.with(|cell| {
+            cell.as_ref()
+                .filter(is_here)
+                .and_then(|cell| map.column_of(cell))
+        })
     });
     let shapes = move || {
-        let column_ms = history.map.with(|map| map.as_ref().map_or(1, |map| map.column_ms));
-        recorded.with(|row| row.as_ref().map(|row| heat_shapes(&row.columns, column_ms)).unwrap_or_default())
+        let column_ms = history
+            .map
+            .with(|map| map.as_ref().map_or(1, |map| map.column_ms));
+        recorded.with(|row| {
+            row.as_ref()
+                .map(|row| heat_shapes(&row.columns, column_ms))
+                .unwrap_or_default()
+        })
     };
     let marks = move || {
         let axis = history.axis();
         let cell = column.get().and_then(|column| history.column(column));
-        let cell = cell.map(|cell| ("cell", frame((axis.position(cell.from), axis.position(cell.to)))));
+        let cell = cell.map(|cell| {
+            (
+                "cell",
+                frame((axis.position(cell.from), axis.position(cell.to))),
+            )
+        });
         let moment = history.moment().map(|moment| axis.position(moment));
         let moment = moment.map(|position| ("cursor", frame((position, position))));
         cell.into_iter().chain(moment).collect::<Vec<_>>()
@@ -286,10 +378,15 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     };
     let focus = move |_| {
         let column = untrack(|| map.column_of(&map.cell.get()?));
-        map.select(&name.read_value(), column.unwrap_or_else(|| map.column_count().saturating_sub(1)));
+        map.select(
+            &name.read_value(),
+            column.unwrap_or_else(|| map.column_count().saturating_sub(1)),
+        );
     };
     let value_text = move || {
-        column.get().and_then(|column| Some(cell_text(history, recorded.read().as_ref(), column)?.join(": ")))
+        column.get().and_then(|column| {
+            Some(cell_text(history, recorded.read().as_ref(), column)?.join(": "))
+        })
     };
     view! {
         <div
@@ -320,23 +417,43 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
 
 /// The same column of the next or previous row.
 fn focus_row(element: NodeRef<Div>, forward: bool) {
-    let row = element.get_untracked().and_then(|element| element.closest("tr").ok().flatten());
+    let row = element
+        .get_untracked()
+        .and_then(|element| element.closest("tr").ok().flatten());
     set_focus(row.and_then(|row| sibling(&row, forward)?.query_selector(".row-chart").ok()?));
 }
 
 /// Describes the time range and the waits of a cell.
 fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
     let range = history.column(column)?;
-    let blocked = row.and_then(|row| row.columns.get(column).copied()).unwrap_or(0);
+    let blocked = row
+        .and_then(|row| row.columns.get(column).copied())
+        .unwrap_or(0);
     let time = text::time_range(range, utc_offset_minutes(range.from));
     let is_gap = blocked == 0 && history.gaps().iter().any(|gap| gap.contains(range.from));
-    Some([time, if is_gap { "No data.".to_owned() } else { text::blocked_time(blocked) }])
+    Some([
+        time,
+        if is_gap {
+            "No data.".to_owned()
+        } else {
+            text::blocked_time(blocked)
+        },
+    ])
 }
 
 fn cell_note(map: MapState) -> Option<AnyView> {
     let cell = map.cell.get()?;
-    let [time, blocked] =
-        cell_text(map.history, map.history.row(&cell.name).as_ref(), map.column_of(&cell)?)?;
-    let description = view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
-    Some(selection_note("cell-note", time, description.into_any(), move || map.open()))
+    let [time, blocked] = cell_text(
+        map.history,
+        map.history.row(&cell.name).as_ref(),
+        map.column_of(&cell)?,
+    )?;
+    let description =
+        view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
+    Some(selection_note(
+        "cell-note",
+        time,
+        description.into_any(),
+        move || map.open(),
+    ))
 }

@@ -12,8 +12,12 @@ use crate::text;
 /// Empty without deadlocks. With `to_graph`, each links to the Waits page.
 pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> impl IntoView {
     dynamic(move || {
-        let deadlocks: Vec<_> = deadlocks
-            .with(|deadlocks| deadlocks.iter().map(|deadlock| deadlock_card(deadlock, to_graph)).collect());
+        let deadlocks: Vec<_> = deadlocks.with(|deadlocks| {
+            deadlocks
+                .iter()
+                .map(|deadlock| deadlock_card(deadlock, to_graph))
+                .collect()
+        });
         (!deadlocks.is_empty()).then(|| view! { <ul class="deadlocks">{deadlocks}</ul> })
     })
 }
@@ -26,12 +30,16 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let names: Vec<String> = deadlock.members.iter().map(name).collect();
     let last = deadlock.members.len().saturating_sub(1);
     let members = deadlock.members.iter().enumerate();
-    let members: Vec<_> = members.map(|(index, member)| member_clause(member, index == last)).collect();
+    let members: Vec<_> = members
+        .map(|(index, member)| member_clause(member, index == last))
+        .collect();
     let suggestion = deadlock.victim.as_ref().map(|victim| {
         view! { <p><span class="strong">"Suggested:"</span> " " {victim.sentence.clone()}</p> }
     });
-    let release =
-        deadlock.victim.as_ref().map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
+    let release = deadlock
+        .victim
+        .as_ref()
+        .map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
     let graph_link = to_graph.then(|| {
         view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
     });
@@ -74,7 +82,10 @@ pub(crate) fn session_link(session: SessionId, identity: Option<&str>) -> AnyVie
 
 /// Like [`session_link`], but a long name is truncated.
 pub(crate) fn session_cell(session: SessionId, identity: Option<&str>) -> AnyView {
-    linked_session(session, name_text(&session_name(session, identity)).into_any())
+    linked_session(
+        session,
+        name_text(&session_name(session, identity)).into_any(),
+    )
 }
 
 fn session_name(session: SessionId, identity: Option<&str>) -> String {

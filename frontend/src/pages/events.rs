@@ -7,8 +7,8 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, absence_note, absence_state, dynamic, icon, keyed_rows, loading_state,
-    path_text, section, segmented_control, time_of_day, when,
+    FilterField, Icon, ListHandle, absence_note, absence_state, dynamic, icon, keyed_rows,
+    loading_state, path_text, section, segmented_control, time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
@@ -21,12 +21,18 @@ const MAX_EVENTS: u32 = 2_000;
 const SHOW_CHANGE: &str = "Show change";
 
 const COLUMNS: &[Column<Event>] = &[
-    Column::new("c-when mono quiet", "Time", |event| time_of_day(event.at).into_any()),
+    Column::new("c-when mono quiet", "Time", |event| {
+        time_of_day(event.at).into_any()
+    }),
     Column::new("c-kind", "Kind", |event| {
         view! { <span class="kind">{event_kind_name(event.kind)}</span> }.into_any()
     }),
     Column::new("c-path mono", "Path", |event| {
-        event.path.as_ref().map(|path| path_text(path.as_str())).into_any()
+        event
+            .path
+            .as_ref()
+            .map(|path| path_text(path.as_str()))
+            .into_any()
     }),
     Column::new("c-note soft fill", "Note", |event| {
         if event.kind == EventKind::DataChanged {
@@ -44,23 +50,37 @@ const COLUMNS: &[Column<Event>] = &[
 pub(crate) fn Events() -> impl IntoView {
     let router = expect_context::<Router>();
     let filter = Memo::new(move |_| EventFilter::parse(&router.query("q")));
-    let view =
-        use_view(move || View::Journal { path: filter.with(EventFilter::common_path), limit: MAX_EVENTS });
+    let view = use_view(move || View::Journal {
+        path: filter.with(EventFilter::common_path),
+        limit: MAX_EVENTS,
+    });
     let current = Memo::new(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
     // A paused list keeps its events, even if the server has dropped them.
     let paused_list = RwSignal::new(None::<Arc<Journal>>);
-    let shown = Memo::new(move |_| paused_list.get().or_else(|| current.get()).unwrap_or_default());
+    let shown = Memo::new(move |_| {
+        paused_list
+            .get()
+            .or_else(|| current.get())
+            .unwrap_or_default()
+    });
     let paused = Memo::new(move |_| paused_list.with(Option::is_some));
     // Count only events that match the filter.
     let new_count = move || {
-        let newest_seen = paused_list.read().as_ref().map(|paused_list| paused_list.newest)?;
+        let newest_seen = paused_list
+            .read()
+            .as_ref()
+            .map(|paused_list| paused_list.newest)?;
         let is_new = |event: &&Event| event.seq > newest_seen && filter.read().accepts(event);
         let current = current.get()?;
-        Some(match current.events.iter().rev().filter(is_new).count() as u64 {
-            // More events than the page keeps.
-            count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(newest_seen),
-            count => count,
-        })
+        Some(
+            match current.events.iter().rev().filter(is_new).count() as u64 {
+                // More events than the page keeps.
+                count if count >= u64::from(MAX_EVENTS) => {
+                    current.newest.saturating_sub(newest_seen)
+                }
+                count => count,
+            },
+        )
     };
     let handle = ListHandle::new();
     let toggle_pause = move |_| {
@@ -73,34 +93,59 @@ pub(crate) fn Events() -> impl IntoView {
     };
     let matching_events = Memo::new(move |_| {
         let (filter, shown) = (filter.read(), shown.read());
-        let matching = shown.events.iter().rev().filter(|event| filter.accepts(event));
+        let matching = shown
+            .events
+            .iter()
+            .rev()
+            .filter(|event| filter.accepts(event));
         matching.map(|event| event.seq).collect::<Vec<u64>>()
     });
     // ZooKeeper before 3.9 does not report the zxid.
-    let has_zxids = Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
+    let has_zxids =
+        Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
     let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
     let state = Memo::new(move |_| {
-        (view.is_ready(), matching_events.with(Vec::is_empty), shown.with(|shown| shown.events.is_empty()))
+        (
+            view.is_ready(),
+            matching_events.with(Vec::is_empty),
+            shown.with(|shown| shown.events.is_empty()),
+        )
     });
     let list = move || match state.get() {
-        (true, true, true) => {
-            absence_state(Icon::EVENTS, "No events yet", "Changes to znodes appear here within a second.")
-        }
-        (true, true, false) => {
-            absence_state(Icon::SEARCH, "No results", "No recent event matches this filter.")
-        }
-        (true, false, _) => grid(handle, "t-events", "Events", column_titles(COLUMNS), matching_events, row),
+        (true, true, true) => absence_state(
+            Icon::EVENTS,
+            "No events yet",
+            "Changes to znodes appear here within a second.",
+        ),
+        (true, true, false) => absence_state(
+            Icon::SEARCH,
+            "No results",
+            "No recent event matches this filter.",
+        ),
+        (true, false, _) => grid(
+            handle,
+            "t-events",
+            "Events",
+            column_titles(COLUMNS),
+            matching_events,
+            row,
+        ),
         (false, ..) => loading_state(view, 12),
     };
     let kind_term = move || {
         let query = router.query("q");
         FILTERABLE_KINDS.into_iter().find(|kind| {
-            query.split_whitespace().any(|term| term == format!("type:{}", event_kind_name(*kind)))
+            query
+                .split_whitespace()
+                .any(|term| term == format!("type:{}", event_kind_name(*kind)))
         })
     };
     let choose = move |kind: Option<EventKind>| {
         let query = router.query("q");
-        let rest = query.split_whitespace().filter(|term| !term.starts_with("type:")).map(str::to_owned);
+        let rest = query
+            .split_whitespace()
+            .filter(|term| !term.starts_with("type:"))
+            .map(str::to_owned);
         let term = kind.map(|kind| format!("type:{}", event_kind_name(kind)));
         router.set_query("q", &rest.chain(term).collect::<Vec<_>>().join(" "));
     };
@@ -160,9 +205,15 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
     // Events never change.
     let event = shown.with_untracked(|shown| {
         let position = shown.events.partition_point(|event| event.seq < seq);
-        shown.events.get(position).filter(|event| event.seq == seq).cloned()
+        shown
+            .events
+            .get(position)
+            .filter(|event| event.seq == seq)
+            .cloned()
     });
-    let Some(event) = event else { return ().into_any() };
+    let Some(event) = event else {
+        return ().into_any();
+    };
     let path = event.path.as_ref().map(|path| path.to_string());
     let target = event_route(&event);
     let open = move || {
@@ -188,40 +239,76 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
 /// Empty while the page shows the past, because events are not recorded.
 pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
-    when(move || clock.moment.with(Option::is_none), move || event_section(title, path.clone(), limit))
+    when(
+        move || clock.moment.with(Option::is_none),
+        move || event_section(title, path.clone(), limit),
+    )
 }
 
 fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     let router = expect_context::<Router>();
     let scope = (!path.is_root()).then(|| path.clone());
-    let view = use_view(move || View::Journal { path: scope.clone(), limit });
+    let view = use_view(move || View::Journal {
+        path: scope.clone(),
+        limit,
+    });
     // Connection events belong to the whole cluster.
     let is_root = path.is_root();
     let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;
     let events = Memo::new(move |_| {
-        view.read(|journal: &Journal| journal.events.iter().filter(is_relevant).cloned().collect::<Vec<_>>())
+        view.read(|journal: &Journal| {
+            journal
+                .events
+                .iter()
+                .filter(is_relevant)
+                .cloned()
+                .collect::<Vec<_>>()
+        })
     });
     let event_ids = move || {
-        let newest = |events: &Vec<Event>| events.iter().rev().map(|event| event.seq).collect::<Vec<_>>();
+        let newest = |events: &Vec<Event>| {
+            events
+                .iter()
+                .rev()
+                .map(|event| event.seq)
+                .collect::<Vec<_>>()
+        };
         events.read().as_ref().map(newest).unwrap_or_default()
     };
     let row = move |seq: u64| {
         let events = events.read_untracked();
-        events.as_ref()?.iter().find(|event| event.seq == seq).cloned().map(event_line)
+        events
+            .as_ref()?
+            .iter()
+            .find(|event| event.seq == seq)
+            .cloned()
+            .map(event_line)
     };
     let empty_text = move || {
-        events.read().as_ref()?.is_empty().then(|| absence_note("No events since the console started."))
+        events
+            .read()
+            .as_ref()?
+            .is_empty()
+            .then(|| absence_note("No events since the console started."))
     };
     let more = move || {
         let route = router.link(Page::Events);
-        let filter = if path.is_root() { String::new() } else { format!("path:{path}") };
+        let filter = if path.is_root() {
+            String::new()
+        } else {
+            format!("path:{path}")
+        };
         route.with("q", &filter).href()
     };
     let list = view! {
         <ul class="lines">{keyed_rows(event_ids, move |seq, _| row(seq))}</ul>
         {dynamic(empty_text)}
     };
-    section(title, view! { <a class="more link" href=more>"All events"</a> }, list)
+    section(
+        title,
+        view! { <a class="more link" href=more>"All events"</a> },
+        list,
+    )
 }
 
 pub(crate) fn event_line(event: Event) -> impl IntoView {

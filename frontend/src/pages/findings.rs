@@ -6,8 +6,8 @@ use zooscope_protocol::view::FindingList;
 use zooscope_protocol::{Finding, FindingSubject, View};
 
 use crate::components::{
-    Icon, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark, level_of, level_word,
-    loading_state, path_text, prose,
+    Icon, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark, level_of,
+    level_word, loading_state, path_text, prose,
 };
 use crate::format::{Level, format_number};
 use crate::pages::deadlocks::session_link;
@@ -25,23 +25,39 @@ pub(crate) fn Findings() -> impl IntoView {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
     let code = Memo::new(move |_| Some(router.query("code")).filter(|code| !code.is_empty()));
-    let view = use_view(move || View::Findings { code: code.get(), limit: limit.get() });
+    let view = use_view(move || View::Findings {
+        code: code.get(),
+        limit: limit.get(),
+    });
     let rows = view.select(|list: &FindingList| list.rows.clone());
-    let counts = Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
-    let state = Memo::new(move |_| (view.is_ready(), rows.with(Vec::is_empty), code.with(Option::is_some)));
+    let counts =
+        Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
+    let state = Memo::new(move |_| {
+        (
+            view.is_ready(),
+            rows.with(Vec::is_empty),
+            code.with(Option::is_some),
+        )
+    });
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let total = move || counts.read().as_ref().map(|(_, counts)| sum(counts));
     // Findings may be identical. Number them.
     let numbered_rows = move || {
         let mut seen = std::collections::HashMap::new();
         let key = |finding: Finding| {
-            let nth = seen.entry(finding.clone()).and_modify(|nth| *nth += 1).or_insert(0_u32);
+            let nth = seen
+                .entry(finding.clone())
+                .and_modify(|nth| *nth += 1)
+                .or_insert(0_u32);
             (*nth, finding)
         };
         rows.get().into_iter().map(key).collect::<Vec<_>>()
     };
     let more = move || {
-        let (shown, total) = (rows.with(Vec::len), counts.read().as_ref().map_or(0, |(total, _)| *total));
+        let (shown, total) = (
+            rows.with(Vec::len),
+            counts.read().as_ref().map_or(0, |(total, _)| *total),
+        );
         (total as usize > shown && limit.get() < MAX_ROWS).then(|| {
             view! {
                 <p class="footnote">
@@ -54,7 +70,9 @@ pub(crate) fn Findings() -> impl IntoView {
     };
     let body = move || match state.get() {
         (false, ..) => loading_state(view, 8),
-        (true, true, false) => absence_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY),
+        (true, true, false) => {
+            absence_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY)
+        }
         (true, true, true) => absence_state(Icon::CHECK, "No results", text::NO_SUCH_FINDINGS_BODY),
         (true, false, _) => view! {
             <ul class="finding-list" aria-label="Findings">
@@ -142,11 +160,16 @@ pub(crate) fn subject_link(about: &FindingSubject) -> AnyView {
     match about {
         FindingSubject::Lock(path) => link(Page::Lock(path.to_string()), path.as_str(), None),
         FindingSubject::Queue(path) => link(Page::Queue(path.to_string()), path.as_str(), None),
-        FindingSubject::Directory(path) => {
-            link(Page::Tree(Some(path.to_string())), path.as_str(), Some("directory"))
-        }
+        FindingSubject::Directory(path) => link(
+            Page::Tree(Some(path.to_string())),
+            path.as_str(),
+            Some("directory"),
+        ),
         FindingSubject::Sessions(sessions) => {
-            let links: Vec<_> = sessions.iter().map(|session| session_link(*session, None)).collect();
+            let links: Vec<_> = sessions
+                .iter()
+                .map(|session| session_link(*session, None))
+                .collect();
             view! { <span class="dots">{links}</span> }.into_any()
         }
     }

@@ -48,7 +48,12 @@ struct GraphView {
 impl GraphView {
     fn size(self) -> (f64, f64) {
         let element = self.viewport.get_untracked();
-        element.map_or((0.0, 0.0), |div| (f64::from(div.client_width()), f64::from(div.client_height())))
+        element.map_or((0.0, 0.0), |div| {
+            (
+                f64::from(div.client_width()),
+                f64::from(div.client_height()),
+            )
+        })
     }
 
     fn fit(self, min_scale: f64) {
@@ -62,12 +67,16 @@ impl GraphView {
 
     fn zoom(self, factor: f64) {
         let (width, height) = self.size();
-        self.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, (width / 2.0, height / 2.0)));
+        self.pan_zoom
+            .update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, (width / 2.0, height / 2.0)));
     }
 
     fn reveal(self, key: &Node) {
         // The page may have closed since the animation frame was requested.
-        let Some(cell) = self.layout.try_with_untracked(|layout| layout.cells.get(key).copied()) else {
+        let Some(cell) = self
+            .layout
+            .try_with_untracked(|layout| layout.cells.get(key).copied())
+        else {
             return;
         };
         let size = self.size();
@@ -75,7 +84,10 @@ impl GraphView {
             self.pan_zoom.maybe_update(|pan_zoom| {
                 let before = *pan_zoom;
                 // Also show the first waiter, if there is room.
-                let behind = Cell { column: cell.column + 1, ..cell };
+                let behind = Cell {
+                    column: cell.column + 1,
+                    ..cell
+                };
                 *pan_zoom = pan_zoom.revealing(behind, size).revealing(cell, size);
                 *pan_zoom != before
             });
@@ -90,7 +102,9 @@ impl GraphView {
             Some(session) => self.router.set_query("session", &session.to_string()),
             None => {
                 // The group disappears. Focus its first session instead.
-                let first = self.diagram.with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
+                let first = self
+                    .diagram
+                    .with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
                 self.move_focus.set_value(true);
                 self.focused.set(first.map(Node::Session));
                 self.expanded.write().insert(key.clone());
@@ -100,15 +114,25 @@ impl GraphView {
 }
 
 /// Selecting a session adds it to the URL.
-pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<String>>) -> impl IntoView {
+pub(crate) fn wait_graph_view(
+    waits: Memo<WaitGraph>,
+    selected: Memo<Option<String>>,
+) -> impl IntoView {
     let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
     let expanded = RwSignal::new(BTreeSet::new());
-    let diagram = Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
-    let layout =
-        Memo::new(move |before: Option<&Layout>| diagram.with(|diagram| compute_layout(diagram, before)));
+    let diagram =
+        Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
+    let layout = Memo::new(move |before: Option<&Layout>| {
+        diagram.with(|diagram| compute_layout(diagram, before))
+    });
     let highlighted = Memo::new(move |_| {
         let key = Node::Session(selected.get()?);
-        diagram.with(|diagram| diagram.nodes.contains(&key).then(|| transitive_waiters(diagram, &key)))
+        diagram.with(|diagram| {
+            diagram
+                .nodes
+                .contains(&key)
+                .then(|| transitive_waiters(diagram, &key))
+        })
     });
     let graph = GraphView {
         router: expect_context(),
@@ -146,7 +170,10 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
     };
     let transform = move || {
         let pan_zoom = graph.pan_zoom.get();
-        format!("translate({} {}) scale({})", pan_zoom.x, pan_zoom.y, pan_zoom.scale)
+        format!(
+            "translate({} {}) scale({})",
+            pan_zoom.x, pan_zoom.y, pan_zoom.scale
+        )
     };
     let collapse_button = move || {
         view! { <button type="button" class="button small" on:click=move |_| expanded.write().clear()>"Collapse groups"</button> }
@@ -201,16 +228,29 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let key = StoredValue::new(key);
     let cell = latest(move || graph.layout.read().cells.get(&*key.read_value()).copied());
     let info = latest(move || {
-        graph.waits.read().sessions.iter().find(|node| Some(node.session) == session).cloned()
+        graph
+            .waits
+            .read()
+            .sessions
+            .iter()
+            .find(|node| Some(node.session) == session)
+            .cloned()
     });
     let read = move |what: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(what);
     let is_dimmed = Memo::new(move |_| {
-        graph.highlighted.read().as_ref().is_some_and(|highlighted| !highlighted.contains(&*key.read_value()))
+        graph
+            .highlighted
+            .read()
+            .as_ref()
+            .is_some_and(|highlighted| !highlighted.contains(&*key.read_value()))
     });
     let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
     // Only one node is in the tab order: the focused one or the first.
     let is_current = Memo::new(move |_| {
-        let focused = graph.focused.get().filter(|node| graph.layout.read().cells.contains_key(node));
+        let focused = graph
+            .focused
+            .get()
+            .filter(|node| graph.layout.read().cells.contains_key(node));
         let current = focused.or_else(|| graph.diagram.read().nodes.first().cloned());
         current == Some(key.get_value())
     });
@@ -225,7 +265,14 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             let _ = element.unchecked_ref::<web_sys::HtmlElement>().focus();
         }
     });
-    let count = move || graph.diagram.read().groups.get(&*key.read_value()).map_or(0, Vec::len);
+    let count = move || {
+        graph
+            .diagram
+            .read()
+            .groups
+            .get(&*key.read_value())
+            .map_or(0, Vec::len)
+    };
     let name = move || match info.get() {
         Some(node) => truncate_middle(&node_name(&node), MAX_SESSION_NAME_CHARS),
         None => text::more(count()),
@@ -236,7 +283,10 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
                 format!("deadlock · {}", text::blocked_count(node.behind))
             }
             Some(node) if node.behind > 0 => text::blocked_count(node.behind),
-            Some(node) => node.client.clone().unwrap_or_else(|| short_session(node.session)),
+            Some(node) => node
+                .client
+                .clone()
+                .unwrap_or_else(|| short_session(node.session)),
             None => "click to expand".to_owned(),
         })
     };
@@ -247,13 +297,21 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             if node.root && !node.deadlocked {
                 parts.push("Root blocker".to_owned());
             }
-            parts.push(text::node_label(&node_name(node), node.holds.len(), node.waits.len()));
+            parts.push(text::node_label(
+                &node_name(node),
+                node.holds.len(),
+                node.waits.len(),
+            ));
         }
         parts.join(", ")
     };
     let title = move || {
         info.read().as_ref().map(|node| {
-            let parts = [Some(node.session.to_string()), node.identity.clone(), node.client.clone()];
+            let parts = [
+                Some(node.session.to_string()),
+                node.identity.clone(),
+                node.client.clone(),
+            ];
             view! { <title>{parts.into_iter().flatten().collect::<Vec<_>>().join("\n")}</title> }
         })
     };
@@ -320,17 +378,28 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     let line = latest(move || {
         let (layout, edge) = (graph.layout.read(), edge.read_value());
         let (blocker, waiter) = (layout.cells.get(&edge.from)?, layout.cells.get(&edge.to)?);
-        Some(edge_path(*blocker, *waiter, layout.back_edges.contains(&edge)))
+        Some(edge_path(
+            *blocker,
+            *waiter,
+            layout.back_edges.contains(&edge),
+        ))
     });
     let line_path = move || line.get().unwrap_or_default().0;
     let label_position = move || line.get().unwrap_or_default().1;
     let is_dimmed = Memo::new(move |_| {
         let (highlighted, edge) = (graph.highlighted.read(), edge.read_value());
-        highlighted.as_ref().is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
+        highlighted
+            .as_ref()
+            .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
     let in_deadlock = Memo::new(move |_| {
         let is_deadlocked = |session: Option<SessionId>| {
-            graph.waits.read().sessions.iter().any(|node| Some(node.session) == session && node.deadlocked)
+            graph
+                .waits
+                .read()
+                .sessions
+                .iter()
+                .any(|node| Some(node.session) == session && node.deadlocked)
         };
         is_deadlocked(from) && is_deadlocked(to)
     });
@@ -342,7 +411,10 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     };
     let label = move || {
         let lock = edge.read_value().lock.clone();
-        let name = truncate_middle(lock.rsplit('/').next().unwrap_or_default(), MAX_LOCK_NAME_CHARS);
+        let name = truncate_middle(
+            lock.rsplit('/').next().unwrap_or_default(),
+            MAX_LOCK_NAME_CHARS,
+        );
         let suffix = if any { " (any)" } else { "" };
         view! {
             <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
@@ -374,7 +446,9 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
         let first = || graph.diagram.read_untracked().nodes.first().cloned();
         let current = graph.focused.get_untracked().or_else(first);
         let next = current.and_then(|current| {
-            graph.layout.with_untracked(|layout| nearest_node(layout, &current, direction))
+            graph
+                .layout
+                .with_untracked(|layout| nearest_node(layout, &current, direction))
         });
         if let Some(next) = next {
             graph.reveal(&next);
@@ -405,20 +479,32 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
 fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
     if event.ctrl_key() || event.meta_key() {
         event.prevent_default();
-        let bounds = graph.viewport.get_untracked().map(|window| window.get_bounding_client_rect());
+        let bounds = graph
+            .viewport
+            .get_untracked()
+            .map(|window| window.get_bounding_client_rect());
         let (left, top) = bounds.map_or((0.0, 0.0), |bounds| (bounds.left(), bounds.top()));
-        let position = (f64::from(event.client_x()) - left, f64::from(event.client_y()) - top);
+        let position = (
+            f64::from(event.client_x()) - left,
+            f64::from(event.client_y()) - top,
+        );
         let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
-        graph.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, position));
+        graph
+            .pan_zoom
+            .update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, position));
     } else if event.delta_x().abs() > event.delta_y().abs() {
         event.prevent_default();
-        graph.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.panned((-event.delta_x(), 0.0)));
+        graph
+            .pan_zoom
+            .update(|pan_zoom| *pan_zoom = pan_zoom.panned((-event.delta_x(), 0.0)));
     }
 }
 
 fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
     let pan_zoom = graph.pan_zoom.get_untracked();
-    track_drag(event, graph.dragged, move |distance| graph.pan_zoom.set(pan_zoom.panned(distance)));
+    track_drag(event, graph.dragged, move |distance| {
+        graph.pan_zoom.set(pan_zoom.panned(distance))
+    });
 }
 
 /// Its own name, the client address or the end of the session ID.

@@ -9,8 +9,8 @@ use zooscope_protocol::{FindingSubject, Timestamp};
 
 use crate::browser::scoped_interval;
 use crate::components::{
-    Icon, absence_state, age, dynamic, error_state, keyed_rows, latest, level_of, level_word, local_and_utc,
-    local_seconds, prose, skeleton, write_clipboard,
+    Icon, absence_state, age, dynamic, error_state, keyed_rows, latest, level_of, level_word,
+    local_and_utc, local_seconds, prose, skeleton, write_clipboard,
 };
 use crate::format::{Level, format_duration};
 use crate::pages::deadlocks::session_link;
@@ -25,8 +25,13 @@ const FIRST_ROWS: usize = 50;
 const MAX_ROWS: usize = 2_000;
 const SHOWN_SESSIONS: usize = 6;
 /// How long an incident causes no alerts, in minutes.
-const MUTES: [(u32, &str); 5] =
-    [(60, "For 1 hour"), (480, "For 8 hours"), (1_440, "For 1 day"), (10_080, "For 1 week"), (0, "Unmute")];
+const MUTES: [(u32, &str); 5] = [
+    (60, "For 1 hour"),
+    (480, "For 8 hours"),
+    (1_440, "For 1 day"),
+    (10_080, "For 1 week"),
+    (0, "Unmute"),
+];
 
 #[derive(Clone, Copy)]
 struct IncidentList {
@@ -41,14 +46,18 @@ struct IncidentList {
 impl IncidentList {
     fn load(self) {
         // The page may have been closed in the meantime.
-        let Some(limit) = self.limit.try_get_untracked() else { return };
+        let Some(limit) = self.limit.try_get_untracked() else {
+            return;
+        };
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
             let open = api::incidents(&cluster, Some(true), MAX_ROWS).await;
             let closed = api::incidents(&cluster, Some(false), limit).await;
             match (open, closed) {
                 (Ok(open), Ok(closed)) => {
-                    let _ = self.loaded.try_set(Some(open.items.into_iter().chain(closed.items).collect()));
+                    let _ = self
+                        .loaded
+                        .try_set(Some(open.items.into_iter().chain(closed.items).collect()));
                     let _ = self.error.try_set(None);
                 }
                 (Err(error), _) | (_, Err(error)) => {
@@ -64,7 +73,10 @@ impl IncidentList {
             let (level, message) = match api::incident_markdown(&cluster, id).await {
                 Ok(markdown) => match write_clipboard(&markdown).await {
                     true => (Level::Ok, "Copied.".to_owned()),
-                    false => (Level::Warn, "The browser did not allow this page to copy.".to_owned()),
+                    false => (
+                        Level::Warn,
+                        "The browser did not allow this page to copy.".to_owned(),
+                    ),
                 },
                 Err(error) => (Level::Warn, error.message()),
             };
@@ -76,8 +88,12 @@ impl IncidentList {
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
             match api::mute_incident(&cluster, id, minutes).await {
-                Ok(()) if minutes > 0 => self.toasts.show_success("This incident causes no alerts."),
-                Ok(()) => self.toasts.show_success("This incident causes alerts again."),
+                Ok(()) if minutes > 0 => {
+                    self.toasts.show_success("This incident causes no alerts.")
+                }
+                Ok(()) => self
+                    .toasts
+                    .show_success("This incident causes alerts again."),
                 Err(error) => self.toasts.show_error(&error),
             }
             self.load();
@@ -105,25 +121,43 @@ pub(crate) fn Incidents() -> impl IntoView {
     };
     scoped_interval(refresh, REFRESH_INTERVAL);
     let ids = Memo::new(move |_| {
-        list.loaded.read().iter().flatten().map(|incident| incident.id).collect::<Vec<u64>>()
+        list.loaded
+            .read()
+            .iter()
+            .flatten()
+            .map(|incident| incident.id)
+            .collect::<Vec<u64>>()
     });
     let open_count = move || {
         let is_open = |incident: &&Incident| incident.until.is_none();
-        let count = list.loaded.with(|loaded| loaded.iter().flatten().filter(is_open).count());
+        let count = list
+            .loaded
+            .with(|loaded| loaded.iter().flatten().filter(is_open).count());
         (count > 0).then(|| format!("{count} open"))
     };
     let row = move |id: u64| {
         let incident = latest(move || {
-            list.loaded.with(|loaded| loaded.iter().flatten().find(|incident| incident.id == id).cloned())
+            list.loaded.with(|loaded| {
+                loaded
+                    .iter()
+                    .flatten()
+                    .find(|incident| incident.id == id)
+                    .cloned()
+            })
         });
         dynamic(move || incident.get().map(|incident| incident_row(&incident, list)))
     };
     let has_more = Memo::new(move |_| {
         let is_closed = |incident: &&Incident| incident.until.is_some();
-        let closed = list.loaded.with(|loaded| loaded.iter().flatten().filter(is_closed).count());
+        let closed = list
+            .loaded
+            .with(|loaded| loaded.iter().flatten().filter(is_closed).count());
         closed >= list.limit.get() && closed < MAX_ROWS
     });
-    let show_more = move |_| list.limit.update(|limit| *limit = (*limit * 4).min(MAX_ROWS));
+    let show_more = move |_| {
+        list.limit
+            .update(|limit| *limit = (*limit * 4).min(MAX_ROWS))
+    };
     let more = move || {
         has_more.get().then(|| {
             view! {
@@ -159,20 +193,35 @@ pub(crate) fn Incidents() -> impl IntoView {
 }
 
 fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
-    let Incident { since, until, muted_until, .. } = *incident;
+    let Incident {
+        since,
+        until,
+        muted_until,
+        ..
+    } = *incident;
     let time = local_seconds(since);
     let length = match until {
         Some(until) => format_duration(since.millis_until(until)).into_any(),
         None => view! { <span class="strong">"open for " {age(since)}</span> }.into_any(),
     };
-    let sessions = incident.sessions.iter().take(SHOWN_SESSIONS).map(|session| session_link(*session, None));
+    let sessions = incident
+        .sessions
+        .iter()
+        .take(SHOWN_SESSIONS)
+        .map(|session| session_link(*session, None));
     let hidden_sessions = incident.sessions.len().saturating_sub(SHOWN_SESSIONS);
     let hidden_sessions = (hidden_sessions > 0).then(|| text::and_more(hidden_sessions as u32));
     let sessions = (!incident.sessions.is_empty()).then(|| {
         view! { <p class="dots soft"><span>"Affected"</span> {sessions.collect_view()} {hidden_sessions}</p> }
     });
-    let actions = incident.actions.iter().cloned().map(event_line).collect_view();
-    let actions = (!incident.actions.is_empty()).then(|| view! { <ul class="lines">{actions}</ul> });
+    let actions = incident
+        .actions
+        .iter()
+        .cloned()
+        .map(event_line)
+        .collect_view();
+    let actions =
+        (!incident.actions.is_empty()).then(|| view! { <ul class="lines">{actions}</ul> });
     let muted = muted_until.map(|until| {
         view! { <span class="chip" title=format!("Until {}", local_and_utc(until))>"muted"</span> }
     });
@@ -195,13 +244,19 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
 fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
     let (id, route) = (incident.id, incident_route(incident, list.router));
     let permissions = expect_context::<Permissions>();
-    let path = incident.about.path().map_or_else(|| "/".to_owned(), ToString::to_string);
+    let path = incident
+        .about
+        .path()
+        .map_or_else(|| "/".to_owned(), ToString::to_string);
     let disabled_reason = Memo::new(move |_| permissions.disabled_reason(&path, "mute"));
     let is_muted = incident.muted_until.is_some();
-    let offered = MUTES.into_iter().filter(|(minutes, _)| *minutes > 0 || is_muted);
+    let offered = MUTES
+        .into_iter()
+        .filter(|(minutes, _)| *minutes > 0 || is_muted);
     let offered = offered.map(|(minutes, label)| (minutes.to_string(), label));
     let options = std::iter::once((String::new(), "Mute…")).chain(offered);
-    let option = |(minutes, label): (String, &'static str)| view! { <option value=minutes>{label}</option> };
+    let option =
+        |(minutes, label): (String, &'static str)| view! { <option value=minutes>{label}</option> };
     let mute = move |event: web_sys::Event| {
         if let Ok(minutes) = event_target_value(&event).parse() {
             list.mute(id, minutes);
@@ -238,6 +293,9 @@ fn incident_route(incident: &Incident, router: Router) -> Route {
         FindingSubject::Directory(_) => Page::Findings,
     };
     let middle = |until: Timestamp| Timestamp(incident.since.0 + (until.0 - incident.since.0) / 2);
-    let moment = incident.until.map(|until| middle(until).to_string()).unwrap_or_default();
+    let moment = incident
+        .until
+        .map(|until| middle(until).to_string())
+        .unwrap_or_default();
     untrack(|| router.link(page)).with(MOMENT, &moment)
 }

@@ -35,21 +35,45 @@ pub(crate) struct Column<R: 'static> {
 }
 
 impl<R> Column<R> {
-    pub(crate) const fn new(class: &'static str, title: &'static str, cell: fn(R) -> AnyView) -> Self {
-        Self { class, title, hint: None, is_title_visible: true, narrow_labels: ("", ""), cell }
+    pub(crate) const fn new(
+        class: &'static str,
+        title: &'static str,
+        cell: fn(R) -> AnyView,
+    ) -> Self {
+        Self {
+            class,
+            title,
+            hint: None,
+            is_title_visible: true,
+            narrow_labels: ("", ""),
+            cell,
+        }
     }
 
     /// The title is only for screen readers.
-    pub(crate) const fn untitled(class: &'static str, title: &'static str, cell: fn(R) -> AnyView) -> Self {
-        Self { is_title_visible: false, ..Self::new(class, title, cell) }
+    pub(crate) const fn untitled(
+        class: &'static str,
+        title: &'static str,
+        cell: fn(R) -> AnyView,
+    ) -> Self {
+        Self {
+            is_title_visible: false,
+            ..Self::new(class, title, cell)
+        }
     }
 
     pub(crate) const fn hint(self, hint: &'static str) -> Self {
-        Self { hint: Some(hint), ..self }
+        Self {
+            hint: Some(hint),
+            ..self
+        }
     }
 
     pub(crate) const fn narrow(self, before: &'static str, after: &'static str) -> Self {
-        Self { narrow_labels: (before, after), ..self }
+        Self {
+            narrow_labels: (before, after),
+            ..self
+        }
     }
 }
 
@@ -95,16 +119,37 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let List { class, title, row_testid, filter, columns, keys, find, page, row_class, empty_state } = list;
+    let List {
+        class,
+        title,
+        row_testid,
+        filter,
+        columns,
+        keys,
+        find,
+        page,
+        row_class,
+        empty_state,
+    } = list;
     let loaded = Memo::new(move |_| view.read(keys));
-    let keys = Memo::new(move |_| loaded.read().as_ref().map(|(keys, _)| keys.clone()).unwrap_or_default());
+    let keys = Memo::new(move |_| {
+        loaded
+            .read()
+            .as_ref()
+            .map(|(keys, _)| keys.clone())
+            .unwrap_or_default()
+    });
     let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
     let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
-    load_more_rows(limit, handle, move || (keys.with(Vec::len), total.get().unwrap_or(0)));
+    load_more_rows(limit, handle, move || {
+        (keys.with(Vec::len), total.get().unwrap_or(0))
+    });
     let selected = Memo::new(move |_| {
-        router.route().and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
+        router
+            .route()
+            .and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
     });
     let row = move |key: String, index: Signal<usize>| {
         let wanted = key.clone();
@@ -117,7 +162,11 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
         let class = move || {
             let class = row.read().as_ref().map_or("", row_class);
-            if is_selected.get() { format!("row chosen {class}") } else { format!("row {class}") }
+            if is_selected.get() {
+                format!("row chosen {class}")
+            } else {
+                format!("row {class}")
+            }
         };
         let open = StoredValue::new(page);
         let open = move || router.open_beside(open.get_value());
@@ -135,16 +184,27 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         .into_any()
     };
     // Redraw the list only when this changes, not for each row.
-    let state = Memo::new(move |_| (ready.get(), total.get() == Some(0), query.with(String::is_empty)));
+    let state = Memo::new(move |_| {
+        (
+            ready.get(),
+            total.get() == Some(0),
+            query.with(String::is_empty),
+        )
+    });
     let rows = move || match state.get() {
         (true, true, true) => empty_state(),
         (true, true, false) => no_matches("q"),
-        (true, false, _) => untrack(|| grid(handle, class, title, column_titles(columns), ordered, row)),
+        (true, false, _) => {
+            untrack(|| grid(handle, class, title, column_titles(columns), ordered, row))
+        }
         (false, ..) => untrack(|| loading_state(view, 12)),
     };
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let number = move || {
-        total.get().filter(|_| ready.get() && has_evidence.get()).map(|total| format_number(u64::from(total)))
+        total
+            .get()
+            .filter(|_| ready.get() && has_evidence.get())
+            .map(|total| format_number(u64::from(total)))
     };
     let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
     let list = view! {
@@ -170,7 +230,8 @@ pub(crate) fn split_page(
     detail: fn(String) -> AnyView,
 ) -> AnyView {
     let detail = dynamic(move || selected.get().map(detail));
-    view! { <div class="split" class:open=move || selected.read().is_some()>{list} {detail}</div> }.into_any()
+    view! { <div class="split" class:open=move || selected.read().is_some()>{list} {detail}</div> }
+        .into_any()
 }
 
 /// The head of a page beside a list.
@@ -210,7 +271,11 @@ pub(crate) fn back_link(router: Router) -> AnyView {
 
 pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
     let title = |column: &Column<R>| {
-        let hidden = if column.is_title_visible { "" } else { "hidden-label" };
+        let hidden = if column.is_title_visible {
+            ""
+        } else {
+            "hidden-label"
+        };
         view! {
             <span class=column.class role="columnheader" title=column.hint>
                 <span class=hidden>{column.title}</span>
@@ -232,8 +297,20 @@ pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
 ) -> AnyView {
     let count = Memo::new(move |_| keys.with(|keys| keys.as_ref().len()));
     let slice = move |range| keys.with(|keys| slice_rows(keys.as_ref(), range));
-    virtual_rows(handle, ListKind { role: "grid", class, label, one_line: false }, head, count, slice, row)
-        .into_any()
+    virtual_rows(
+        handle,
+        ListKind {
+            role: "grid",
+            class,
+            label,
+            one_line: false,
+        },
+        head,
+        count,
+        slice,
+        row,
+    )
+    .into_any()
 }
 
 pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {

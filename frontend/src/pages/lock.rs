@@ -8,9 +8,9 @@ use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, View, Znod
 
 use crate::components::{
     CopyButton, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state, command_line_copies,
-    detection_note, dynamic, elapsed_with_level, error_state, keyed_rows, latest, level_class, level_mark,
-    level_of, level_of_codes, loading_state, locked_chip, option_control, path_links, protection_note,
-    recipe_facts, release_lock, release_member, show_more, text_of,
+    detection_note, dynamic, elapsed_with_level, error_state, keyed_rows, latest, level_class,
+    level_mark, level_of, level_of_codes, loading_state, locked_chip, option_control, path_links,
+    protection_note, recipe_facts, release_lock, release_member, show_more, text_of,
 };
 use crate::format::member_name;
 use crate::pages::list::detail_head;
@@ -30,22 +30,36 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         return error_state("No lock at this path", "There is no page at this address.");
     };
     let subscribed_path = znode.clone();
-    let view = use_view(move || View::Lock { path: subscribed_path.clone() });
+    let view = use_view(move || View::Lock {
+        path: subscribed_path.clone(),
+    });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let holder = view.select(|detail: &LockDetail| detail.holders.first().cloned());
     let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
-    let findings =
-        Memo::new(move |_| lock.read().as_ref().map(|lock| lock.findings.clone()).unwrap_or_default());
+    let findings = Memo::new(move |_| {
+        lock.read()
+            .as_ref()
+            .map(|lock| lock.findings.clone())
+            .unwrap_or_default()
+    });
     let protection = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
-    let explanation =
-        view.select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
+    let explanation = view
+        .select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
     let declare = Memo::new(move |_| {
         let route = |detail: &LockDetail| {
-            let members = detail.holders.iter().chain(&detail.waiters).take(INITIAL_MEMBERS);
+            let members = detail
+                .holders
+                .iter()
+                .chain(&detail.waiters)
+                .take(INITIAL_MEMBERS);
             let members: Vec<Member> = members.cloned().collect();
             declaration_route(&router.cluster(), detail.lock.as_deref()?, &members)
         };
-        Some(view.read(route)??.with(MOMENT, &router.query(MOMENT)).href())
+        Some(
+            view.read(route)??
+                .with(MOMENT, &router.query(MOMENT))
+                .href(),
+        )
     });
     let facts = move || {
         lock.read().as_ref().map(|lock| {
@@ -108,7 +122,11 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     .into_any()
 }
 
-fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Finding>>) -> impl IntoView {
+fn member_list(
+    view: ViewHandle,
+    lock: Memo<Option<Lock>>,
+    findings: Memo<Vec<Finding>>,
+) -> impl IntoView {
     let all = RwSignal::new(false);
     let holders = view.select(|detail: &LockDetail| detail.holders.clone());
     let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
@@ -117,17 +135,42 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
     let several_holders = Memo::new(move |_| held_by.get() > 1);
     // Groups and barriers have no order, so an empty holder list means nothing.
     let is_group = Memo::new(move |_| {
-        lock.read().as_ref().is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
+        lock.read()
+            .as_ref()
+            .is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let no_holder = move || if has_evidence.get() { "No holder" } else { "Holder unknown" };
-    let limit = move || if all.get() { usize::MAX } else { INITIAL_MEMBERS };
+    let no_holder = move || {
+        if has_evidence.get() {
+            "No holder"
+        } else {
+            "Holder unknown"
+        }
+    };
+    let limit = move || {
+        if all.get() {
+            usize::MAX
+        } else {
+            INITIAL_MEMBERS
+        }
+    };
     let rows = move |members: Memo<Vec<Member>>| {
-        let paths =
-            move || members.read().iter().take(limit()).map(|member| member.path.to_string()).collect();
+        let paths = move || {
+            members
+                .read()
+                .iter()
+                .take(limit())
+                .map(|member| member.path.to_string())
+                .collect()
+        };
         keyed_rows(paths, move |path: String, index| {
-            let member =
-                latest(move || members.read().iter().find(|member| member.path.as_str() == path).cloned());
+            let member = latest(move || {
+                members
+                    .read()
+                    .iter()
+                    .find(|member| member.path.as_str() == path)
+                    .cloned()
+            });
             member_row(lock, member, findings, index, several_holders)
         })
     };
@@ -164,8 +207,12 @@ fn member_row(
     index: ReadSignal<usize>,
     several_holders: Memo<bool>,
 ) -> AnyView {
-    let holds =
-        Memo::new(move |_| member.read().as_ref().is_some_and(|member| member.state == MemberState::Holding));
+    let holds = Memo::new(move |_| {
+        member
+            .read()
+            .as_ref()
+            .is_some_and(|member| member.state == MemberState::Holding)
+    });
     let router = expect_context::<Router>();
     let marker_class = move || match member.read().as_ref().map(|member| member.state) {
         Some(MemberState::Holding) => "marker holds",
@@ -184,8 +231,14 @@ fn member_row(
         let held = first.then(|| lock.read().as_ref()?.held_since).flatten();
         held.or_else(|| member.read().as_ref().map(|member| member.created))
     };
-    let is_locked = Memo::new(move |_| member.read().as_ref().is_some_and(|member| !member.has_stat()));
-    let is_seen = move || index.get() == 0 && lock.read().as_ref().is_some_and(|lock| lock.held_seen);
+    let is_locked = Memo::new(move |_| {
+        member
+            .read()
+            .as_ref()
+            .is_some_and(|member| !member.has_stat())
+    });
+    let is_seen =
+        move || index.get() == 0 && lock.read().as_ref().is_some_and(|lock| lock.held_seen);
     // Without a stat, the tenure may be longer or shorter than the time since the znode was first seen.
     let since = move || since().filter(|_| !(holds.get() && is_locked.get()) || is_seen());
     let bound = move || match (holds.get(), is_locked.get()) {
@@ -205,8 +258,16 @@ fn member_row(
         let member = member.read();
         let path = member.as_ref()?.waits_for.as_ref()?;
         let name = path.name();
-        let end = name.char_indices().rev().nth(9).map_or(0, |(start, _)| start);
-        let name = if end > 0 { format!("…{}", &name[end..]) } else { name.to_owned() };
+        let end = name
+            .char_indices()
+            .rev()
+            .nth(9)
+            .map_or(0, |(start, _)| start);
+        let name = if end > 0 {
+            format!("…{}", &name[end..])
+        } else {
+            name.to_owned()
+        };
         Some(view! { <span class="quiet mono" title=path.to_string()>"watches " {name}</span> })
     };
     let session = move || {
@@ -216,21 +277,50 @@ fn member_row(
             view! { <span class="mono session"><a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/></span> },
         )
     };
-    let has_session = move || member.read().as_ref().is_some_and(|member| member.session.is_some());
-    let client = move || {
-        member.read().as_ref().and_then(|member| member.client.clone()).map(|client| format!("@ {client}"))
+    let has_session = move || {
+        member
+            .read()
+            .as_ref()
+            .is_some_and(|member| member.session.is_some())
     };
-    let mode = move || member.read().as_ref().and_then(|member| text::mode(member.mode));
-    let name = member.read_untracked().as_ref().map(|member| member.path.to_string()).unwrap_or_default();
+    let client = move || {
+        member
+            .read()
+            .as_ref()
+            .and_then(|member| member.client.clone())
+            .map(|client| format!("@ {client}"))
+    };
+    let mode = move || {
+        member
+            .read()
+            .as_ref()
+            .and_then(|member| text::mode(member.mode))
+    };
+    let name = member
+        .read_untracked()
+        .as_ref()
+        .map(|member| member.path.to_string())
+        .unwrap_or_default();
     let path = name.clone();
     // A short word. The full sentence is above, and in the tooltip.
     let own_path = path.clone();
     let own_findings = Memo::new(move |_| {
-        let names = |finding: &&Finding| finding.members.iter().any(|member| member.as_str() == own_path);
-        findings.read().iter().filter(names).cloned().collect::<Vec<_>>()
+        let names = |finding: &&Finding| {
+            finding
+                .members
+                .iter()
+                .any(|member| member.as_str() == own_path)
+        };
+        findings
+            .read()
+            .iter()
+            .filter(names)
+            .cloned()
+            .collect::<Vec<_>>()
     });
-    let level =
-        move || own_findings.with(|own_findings| level_of_codes(own_findings, &[HELD_LONG, WAITING_LONG]));
+    let level = move || {
+        own_findings.with(|own_findings| level_of_codes(own_findings, &[HELD_LONG, WAITING_LONG]))
+    };
     let own_findings = move || {
         let word = |finding: &Finding| {
             let level = level_of(finding.severity);
@@ -246,8 +336,9 @@ fn member_row(
                 .then(|| view! { <span class="member-problems">{own_findings.iter().map(word).collect_view()}</span> })
         })
     };
-    let release_button =
-        move || (holds.get() && several_holders.get()).then(|| release_member(RELEASE, lock, member));
+    let release_button = move || {
+        (holds.get() && several_holders.get()).then(|| release_member(RELEASE, lock, member))
+    };
     view! {
         <li class="member-row" class:holds=holds data-testid=move || if holds.get() { "holder" } else { "waiter" } data-path=path>
             <span class=marker_class aria-hidden="true"></span>

@@ -8,8 +8,8 @@ use zooscope_protocol::view::{LockList, WaitGraph};
 use zooscope_protocol::{Lock, SessionId, View};
 
 use crate::components::{
-    Icon, RELEASE, dynamic, highlighted, level_mark, nothing_detected, path_text, release_lock, text_of,
-    worst_level,
+    Icon, RELEASE, dynamic, highlighted, level_mark, nothing_detected, path_text, release_lock,
+    text_of, worst_level,
 };
 use crate::format::{Level, format_number, member_name, or_unknown, recipe_summary};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
@@ -28,29 +28,38 @@ const SORTS: [(LockSort, &str, &str); 4] = [
 
 const COLUMNS: &[Column<Row<Lock>>] = &[
     Column::untitled("c-sev", "Findings", |lock| {
-        let level = move || lock.read().as_ref().map_or(Level::Ok, |lock| worst_level(&lock.findings));
+        let level = move || {
+            lock.read()
+                .as_ref()
+                .map_or(Level::Ok, |lock| worst_level(&lock.findings))
+        };
         dynamic(move || level_mark(level())).into_any()
     }),
     Column::new("c-path mono", "Path", |lock| {
-        let path = lock.read_untracked().as_ref().map(|lock| lock.path.to_string());
+        let path = lock
+            .read_untracked()
+            .as_ref()
+            .map(|lock| lock.path.to_string());
         let RootBlockers(roots) = expect_context();
         let is_root_blocker = move |lock: &Lock| {
             let mut sessions = lock.holders.iter().filter_map(|holder| holder.session);
             lock.blocked > 0 && roots.with(|roots| sessions.any(|session| roots.contains(&session)))
         };
         let badge = move || {
-            lock.read()
-                .as_ref()
-                .is_some_and(is_root_blocker)
-                .then(|| view! { <span class="root-badge" title=text::ROOT_BLOCKER_HINT>"Root"</span> })
+            lock.read().as_ref().is_some_and(is_root_blocker).then(
+                || view! { <span class="root-badge" title=text::ROOT_BLOCKER_HINT>"Root"</span> },
+            )
         };
         view! { {path_text(&path.unwrap_or_default())} {dynamic(badge)} }.into_any()
     }),
     Column::new("c-recipe soft fill", "Recipe", |lock| {
         let names = text_of(lock, |lock| lock.recipe.to_string());
-        view! { <span title=names>{text_of(lock, |lock| recipe_summary(&lock.recipe))}</span> }.into_any()
+        view! { <span title=names>{text_of(lock, |lock| recipe_summary(&lock.recipe))}</span> }
+            .into_any()
     }),
-    Column::new("c-holder fill", "Holder", |lock| highlighted(lock, holder_names)),
+    Column::new("c-holder fill", "Holder", |lock| {
+        highlighted(lock, holder_names)
+    }),
     Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
     Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
         highlighted(lock, |lock| format_number(u64::from(lock.blocked)))
@@ -78,21 +87,45 @@ struct RootBlockers(Memo<HashSet<SessionId>>);
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
     let (sort, sort_options) = sort_control(&SORTS);
-    let data = use_list(move |query, limit| View::Locks { query, sort: sort.get(), limit });
+    let data = use_list(move |query, limit| View::Locks {
+        query,
+        sort: sort.get(),
+        limit,
+    });
     // Root blockers come from the wait graph. Subscribe only if any client waits.
-    let contended = data.view.select(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0));
+    let contended = data
+        .view
+        .select(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0));
     let waits = use_view(move || contended.get().then_some(View::Waits));
     provide_context(RootBlockers(waits.select(move |graph: &WaitGraph| {
-        graph.sessions.iter().filter(|node| node.root).map(|node| node.session).collect()
+        graph
+            .sessions
+            .iter()
+            .filter(|node| node.root)
+            .map(|node| node.session)
+            .collect()
     })));
     let list = List {
         class: "t-locks",
         title: "Locks",
         row_testid: "lock-row",
-        filter: ("path, holder or session", "Filter locks by path, holder or session"),
+        filter: (
+            "path, holder or session",
+            "Filter locks by path, holder or session",
+        ),
         columns: COLUMNS,
-        keys: |list: &LockList| (list.rows.iter().map(|lock| lock.path.to_string()).collect(), list.total),
-        find: |list, path| list.rows.iter().find(|lock| lock.path.as_str() == path).cloned(),
+        keys: |list: &LockList| {
+            (
+                list.rows.iter().map(|lock| lock.path.to_string()).collect(),
+                list.total,
+            )
+        },
+        find: |list, path| {
+            list.rows
+                .iter()
+                .find(|lock| lock.path.as_str() == path)
+                .cloned()
+        },
         page: Page::Lock,
         row_class: |lock| match (lock.held_since, lock.blocked) {
             (None, 0) => "free uncontended",
@@ -109,6 +142,10 @@ pub(crate) fn holder_names(lock: &Lock) -> String {
     match lock.holders.as_slice() {
         [] => "free".to_owned(),
         [one] if lock.held_by <= 1 => member_name(one),
-        [first, ..] => format!("{} {}", member_name(first), text::and_more(lock.held_by.saturating_sub(1))),
+        [first, ..] => format!(
+            "{} {}",
+            member_name(first),
+            text::and_more(lock.held_by.saturating_sub(1))
+        ),
     }
 }

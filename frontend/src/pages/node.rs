@@ -16,8 +16,8 @@ pub(crate) use self::export::export_dialog;
 use crate::api::ApiError;
 use crate::browser::latest_response;
 use crate::components::{
-    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, footnote, loading_state,
-    local_time, path_links, section, when,
+    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, footnote,
+    loading_state, local_time, path_links, section, when,
 };
 use crate::format::{format_number, format_size};
 use crate::pages::events;
@@ -41,13 +41,17 @@ pub(crate) fn node_panel(
         return error_state("Znode not found", "There is no page at this address.");
     };
     let subscribed_path = znode.clone();
-    let view = use_view(move || View::Node { path: subscribed_path.clone() });
+    let view = use_view(move || View::Node {
+        path: subscribed_path.clone(),
+    });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
     let fetched = FetchedNode::new(None);
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
     // Fields that change with the data or the ACL, but not with the children.
     let version = Memo::new(move |_| {
-        node.read().as_ref().map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
+        node.read()
+            .as_ref()
+            .map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
     });
     let node_path = path.clone();
     let load = latest_response(fetched);
@@ -59,8 +63,12 @@ pub(crate) fn node_panel(
     let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
     let (exported_path, directory) = (znode.clone(), znode.clone());
-    let export =
-        move || state.get().filter(|exists| *exists).map(|_| export::export_button(exported_path.clone()));
+    let export = move || {
+        state
+            .get()
+            .filter(|exists| *exists)
+            .map(|_| export::export_button(exported_path.clone()))
+    };
     let editor = Editor::new(fetched);
     let is_deleted = Signal::derive(move || state.get() == Some(false));
     let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
@@ -99,10 +107,17 @@ pub(crate) fn node_panel(
 
 fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
     let page = |path: &ZnodePath, is_queue: bool| {
-        if is_queue { Page::Queue(path.to_string()) } else { Page::Lock(path.to_string()) }
+        if is_queue {
+            Page::Queue(path.to_string())
+        } else {
+            Page::Lock(path.to_string())
+        }
     };
     let own_recipe = node.recipe.as_ref().map(|recipe| {
-        let is_queue = node.part_of.as_ref().is_some_and(|part| part.queue && part.path == node.path);
+        let is_queue = node
+            .part_of
+            .as_ref()
+            .is_some_and(|part| part.queue && part.path == node.path);
         let href = router.href(page(&node.path, is_queue));
         view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
     });
@@ -119,7 +134,11 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
 }
 
 fn stat_section(stat: &Stat) -> AnyView {
-    if stat.is_known() { stat_table(stat).into_any() } else { footnote(text::STAT_WITHHELD) }
+    if stat.is_known() {
+        stat_table(stat).into_any()
+    } else {
+        footnote(text::STAT_WITHHELD)
+    }
 }
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
@@ -136,8 +155,9 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         None => "none (persistent)".into_any(),
     };
     // Logs and `zkCli` use hexadecimal numbers.
-    let zxid =
-        |zxid: Zxid| view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any();
+    let zxid = |zxid: Zxid| {
+        view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any()
+    };
     // ZooKeeper's name, its meaning and the value.
     let fields = [
         ("czxid", "Created by transaction", zxid(stat.czxid)),
@@ -149,7 +169,11 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         ("cversion", "Children version", number(stat.cversion)),
         ("aversion", "ACL version", number(stat.aversion)),
         ("ephemeralOwner", "Owner session", owner),
-        ("dataLength", "Data size", format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any()),
+        (
+            "dataLength",
+            "Data size",
+            format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any(),
+        ),
         ("numChildren", "Children", number(stat.num_children)),
     ];
     let row = |(name, text, value): (&'static str, &'static str, AnyView)| {

@@ -5,8 +5,8 @@ use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
-    Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark, level_of,
-    loading_state, path_text, section, text_of, when, worst_level,
+    Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
+    level_of, loading_state, path_text, section, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
 use crate::pages::contention::contention_section;
@@ -70,11 +70,16 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     }
     // Info findings are only in the list below. Deadlocks have their own section.
     let headlines = summary.finding_counts.iter().filter(|count| {
-        count.severity > Severity::Info && (count.code != "deadlock" || summary.deadlocks.is_empty())
+        count.severity > Severity::Info
+            && (count.code != "deadlock" || summary.deadlocks.is_empty())
     });
     for count in headlines {
         let label = text::finding_count(&count.code, count.count);
-        add_problem(level_of(count.severity), findings_route(router, &count.code), label);
+        add_problem(
+            level_of(count.severity),
+            findings_route(router, &count.code),
+            label,
+        );
     }
     let no_problems = summary.deadlocks.is_empty() && summary.finding_counts.is_empty();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
@@ -109,12 +114,22 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
     ];
     let router = expect_context::<Router>();
     let paths = Memo::new(move |_| {
-        summary.read().top_queues.iter().map(|queue| queue.path.to_string()).collect::<Vec<_>>()
+        summary
+            .read()
+            .top_queues
+            .iter()
+            .map(|queue| queue.path.to_string())
+            .collect::<Vec<_>>()
     });
     let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
-    let title =
-        |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
-    let class = move || if is_empty.get() { "summary o-queues none" } else { "summary o-queues" };
+    let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+    let class = move || {
+        if is_empty.get() {
+            "summary o-queues none"
+        } else {
+            "summary o-queues"
+        }
+    };
     view! {
         <section class="section">
             <header class="section-head bare">
@@ -135,12 +150,24 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
     let router = expect_context::<Router>();
     let own_path = path.clone();
     let queue = latest(move || {
-        summary.read().top_queues.iter().find(|queue| queue.path.as_str() == own_path).cloned()
+        summary
+            .read()
+            .top_queues
+            .iter()
+            .find(|queue| queue.path.as_str() == own_path)
+            .cloned()
     });
-    let level = move || queue.read().as_ref().map_or(Level::Ok, |queue| worst_level(&queue.findings));
+    let level = move || {
+        queue
+            .read()
+            .as_ref()
+            .map_or(Level::Ok, |queue| worst_level(&queue.findings))
+    };
     let worst = |queue: &Queue| {
         let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
-        worst.map(|finding| text::short_finding(&finding.code)).unwrap_or_default()
+        worst
+            .map(|finding| text::short_finding(&finding.code))
+            .unwrap_or_default()
     };
     let problem = move || {
         let idle = if level() == Level::Ok { " idle" } else { "" };
@@ -164,14 +191,24 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
 }
 
 fn findings_without_deadlocks(summary: &Summary) -> Vec<Finding> {
-    summary.findings.iter().filter(|finding| finding.code != "deadlock").cloned().collect()
+    summary
+        .findings
+        .iter()
+        .filter(|finding| finding.code != "deadlock")
+        .cloned()
+        .collect()
 }
 
 fn finding_section(findings: &[Finding]) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     (!findings.is_empty()).then(|| {
-        let link = view! { <a class="more link" href=router.live_href(Page::Findings)>"All findings"</a> };
+        let link =
+            view! { <a class="more link" href=router.live_href(Page::Findings)>"All findings"</a> };
         let rows = findings.iter().map(finding_row).collect_view();
-        section("Findings", link, view! { <ul class="finding-list">{rows}</ul> })
+        section(
+            "Findings",
+            link,
+            view! { <ul class="finding-list">{rows}</ul> },
+        )
     })
 }

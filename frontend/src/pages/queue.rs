@@ -14,13 +14,14 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    FilterField, Icon, ListHandle, REPLAY, REQUEUE, absence_state, age, countdown, detection_note, dynamic,
-    elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
-    loading_state, local_and_utc, lower_bound_sign, name_text, no_matches, path_links, path_suffix,
-    protection_note, recipe_disabled_reason, recipe_facts, text_of, when,
+    FilterField, Icon, ListHandle, REPLAY, REQUEUE, absence_state, age, countdown, detection_note,
+    dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest,
+    level_mark, level_of, loading_state, local_and_utc, lower_bound_sign, name_text, no_matches,
+    path_links, path_suffix, protection_note, recipe_disabled_reason, recipe_facts, text_of, when,
 };
 use crate::format::{
-    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size, or_unknown,
+    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
+    or_unknown,
 };
 use crate::pages::deadlocks::session_link;
 use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, grid, load_more_rows};
@@ -40,13 +41,20 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         return error_state("No queue at this path", "There is no page at this address.");
     };
     let (limit, queue_path) = (RwSignal::new(FIRST_ROWS), znode.clone());
-    let view = use_view(move || View::Queue { path: znode.clone(), start: 0, limit: limit.get() });
+    let view = use_view(move || View::Queue {
+        path: znode.clone(),
+        start: 0,
+        limit: limit.get(),
+    });
     let queue = view.select(|detail: &QueueDetail| detail.queue.as_deref().cloned());
     let filter = Memo::new(move |_| filter_text(router).to_lowercase());
     let keys = Memo::new(move |_| {
         let filter = filter.read();
         let matching = |detail: &QueueDetail| {
-            let items = detail.items.iter().filter(|item| item_matches(item, &filter));
+            let items = detail
+                .items
+                .iter()
+                .filter(|item| item_matches(item, &filter));
             items.map(|item| item.name.clone()).collect::<Vec<_>>()
         };
         view.read(matching).unwrap_or_default()
@@ -68,35 +76,60 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         Some(queue) => recipe_disabled_reason(queue.hands_off.as_ref(), queue.confidence),
     });
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
-    let findings =
-        Memo::new(move |_| queue.read().as_ref().map(|queue| queue.findings.clone()).unwrap_or_default());
+    let findings = Memo::new(move |_| {
+        queue
+            .read()
+            .as_ref()
+            .map(|queue| queue.findings.clone())
+            .unwrap_or_default()
+    });
     let protection = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
-    let explanation =
-        view.select(|detail: &QueueDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
-    let row = move |name: String, index: Signal<usize>| row(context, keys, name, index, open_item, findings);
+    let explanation = view.select(|detail: &QueueDetail| {
+        Some(detail.because.clone()).filter(|text| !text.is_empty())
+    });
+    let row = move |name: String, index: Signal<usize>| {
+        row(context, keys, name, index, open_item, findings)
+    };
     let clock = expect_context::<Stream>().clock;
     let is_past = Memo::new(move |_| clock.moment.with(Option::is_some));
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
     let filtered = Memo::new(move |_| !filter.read().is_empty());
     let state = Memo::new(move |_| {
-        let rows = (keys.with(Vec::is_empty), filtered.get(), is_dead_letter_queue.get());
+        let rows = (
+            keys.with(Vec::is_empty),
+            filtered.get(),
+            is_dead_letter_queue.get(),
+        );
         (view.is_ready(), queue.with(Option::is_some), rows)
     });
     let list = move || match state.get() {
-        (true, false, _) => absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY),
-        (true, true, (true, true, _)) => no_matches(FILTER_KEY),
-        (true, true, (true, false, _)) if is_past.get() => {
-            empty_state(Icon::HISTORY, "Items are not recorded", text::ITEMS_NOT_RECORDED)
+        (true, false, _) => {
+            absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
         }
+        (true, true, (true, true, _)) => no_matches(FILTER_KEY),
+        (true, true, (true, false, _)) if is_past.get() => empty_state(
+            Icon::HISTORY,
+            "Items are not recorded",
+            text::ITEMS_NOT_RECORDED,
+        ),
         (true, true, (true, false, true)) => {
             absence_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
         }
-        (true, true, (true, false, false)) => {
-            absence_state(Icon::QUEUE, "The queue is empty", "Consumers have taken every item.")
-        }
+        (true, true, (true, false, false)) => absence_state(
+            Icon::QUEUE,
+            "The queue is empty",
+            "Consumers have taken every item.",
+        ),
         (true, true, (false, _, is_dead_letter_queue)) => {
             let head = head(context, keys, is_dead_letter_queue);
-            grid(handle, "t-items", "Items in processing order", head, keys, row)
+            grid(
+                handle,
+                "t-items",
+                "Items in processing order",
+                head,
+                keys,
+                row,
+            )
         }
         (false, ..) => loading_state(view, 8),
     };
@@ -126,7 +159,11 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let facts = move || {
         let queue = queue.read();
         let queue = queue.as_ref()?;
-        Some(recipe_facts(text::queue_kind(queue.kind), &queue.recipe, queue.confidence))
+        Some(recipe_facts(
+            text::queue_kind(queue.kind),
+            &queue.recipe,
+            queue.confidence,
+        ))
     };
     view! {
         <section class="page" aria-label=path.clone() data-testid="queue-page">
@@ -165,9 +202,15 @@ fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
 
 fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bool) -> AnyView {
     let all = Memo::new(move |_| {
-        keys.with(|keys| !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name)))
+        keys.with(|keys| {
+            !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
+        })
     });
-    let (preview, taken) = if is_dead_letter_queue { ("Reason", "Set aside") } else { ("Data", "Taken by") };
+    let (preview, taken) = if is_dead_letter_queue {
+        ("Reason", "Set aside")
+    } else {
+        ("Data", "Taken by")
+    };
     view! {
         <div class="row head" role="row" aria-rowindex="1">
             <span class="c-mark" role="columnheader">
@@ -214,7 +257,11 @@ fn row(
     let item = latest(move || context.item(&name.read_value()));
     let is_chosen = Memo::new(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
     let open = move || {
-        let item = if is_chosen.get_untracked() { String::new() } else { name.get_value() };
+        let item = if is_chosen.get_untracked() {
+            String::new()
+        } else {
+            name.get_value()
+        };
         router.set_query("item", &item);
     };
     let chips = move || {
@@ -233,8 +280,11 @@ fn row(
         });
         Some(view! { {taken} {priority} {delay} {from} })
     };
-    let taken_by =
-        Memo::new(move |_| item.read().as_ref().and_then(|item| Some((item.taken_by?, item.owner.clone()))));
+    let taken_by = Memo::new(move |_| {
+        item.read()
+            .as_ref()
+            .and_then(|item| Some((item.taken_by?, item.owner.clone())))
+    });
     let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
     let taken = move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
@@ -243,12 +293,20 @@ fn row(
     };
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |range: bool| {
-        context.selection.toggle(&name.read_value(), range, &untrack(|| context.visible_items(keys)));
+        context.selection.toggle(
+            &name.read_value(),
+            range,
+            &untrack(|| context.visible_items(keys)),
+        );
     };
     let worst = Memo::new(move |_| {
         let (findings, name) = (findings.read(), name.read_value());
-        let is_affected = |finding: &&Finding| finding.members.iter().any(|member| member.name() == *name);
-        let worst = findings.iter().filter(is_affected).max_by_key(|finding| finding.severity);
+        let is_affected =
+            |finding: &&Finding| finding.members.iter().any(|member| member.name() == *name);
+        let worst = findings
+            .iter()
+            .filter(is_affected)
+            .max_by_key(|finding| finding.severity);
         worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
     });
     let finding_mark = move || {
@@ -332,7 +390,13 @@ fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoV
             item_button(REPLAY, queue, context.disabled_reason, item, Action::Replay)
         } else {
             let requeue = |target: Target| Action::Requeue(target.into());
-            item_button(REQUEUE, queue, context.disabled_reason, context.actionable_item(item), requeue)
+            item_button(
+                REQUEUE,
+                queue,
+                context.disabled_reason,
+                context.actionable_item(item),
+                requeue,
+            )
         }
     })
 }
@@ -343,7 +407,9 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let item = Memo::new(move |_| context.item(&item_name));
     let full_data = RwSignal::new(None::<Result<Node, String>>);
     let load = Callback::new(move |()| {
-        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else { return };
+        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else {
+            return;
+        };
         spawn_local(async move {
             let node = api::node(&route.cluster, item.path.as_str(), api::MAX_DATA_BYTES).await;
             let _ = full_data.try_set(Some(node.map_err(|error| error.message())));
@@ -353,13 +419,21 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
         let (bytes, truncated) = match full_data.get() {
             Some(Ok(node)) => (node.data.0, node.truncated),
             _ => item.with(|item| {
-                let preview = item.as_ref().map(|item| item.preview.0.clone()).unwrap_or_default();
+                let preview = item
+                    .as_ref()
+                    .map(|item| item.preview.0.clone())
+                    .unwrap_or_default();
                 let size = item.as_ref().map_or(0, |item| item.size as usize);
                 let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
                 (preview, is_longer)
             }),
         };
-        ZnodeData { bytes, truncated, is_queue_item: true, ..ZnodeData::default() }
+        ZnodeData {
+            bytes,
+            truncated,
+            is_queue_item: true,
+            ..ZnodeData::default()
+        }
     };
     let failed = move || {
         let error = full_data.read().as_ref()?.as_ref().err()?.clone();
@@ -412,5 +486,8 @@ fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
 }
 
 pub(crate) fn format_optional_count(number: Option<u32>) -> String {
-    number.map_or_else(|| UNKNOWN.to_owned(), |number| format_number(u64::from(number)))
+    number.map_or_else(
+        || UNKNOWN.to_owned(),
+        |number| format_number(u64::from(number)),
+    )
 }

@@ -23,16 +23,25 @@ const SORTS: [(QueueSort, &str, &str); 3] = [
 
 const COLUMNS: &[Column<Row<Queue>>] = &[
     Column::untitled("c-sev", "Findings", |queue| {
-        let level = move || queue.read().as_ref().map_or(Level::Ok, |queue| worst_level(&queue.findings));
+        let level = move || {
+            queue
+                .read()
+                .as_ref()
+                .map_or(Level::Ok, |queue| worst_level(&queue.findings))
+        };
         dynamic(move || level_mark(level())).into_any()
     }),
     Column::new("c-path mono", "Path", |queue| {
-        let path = queue.read_untracked().as_ref().map(|queue| queue.path.to_string());
+        let path = queue
+            .read_untracked()
+            .as_ref()
+            .map(|queue| queue.path.to_string());
         path_text(&path.unwrap_or_default()).into_any()
     }),
     Column::new("c-recipe soft fill", "Recipe", |queue| {
         let names = text_of(queue, |queue| queue.recipe.to_string());
-        view! { <span title=names>{text_of(queue, |queue| recipe_summary(&queue.recipe))}</span> }.into_any()
+        view! { <span title=names>{text_of(queue, |queue| recipe_summary(&queue.recipe))}</span> }
+            .into_any()
     }),
     Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
         highlighted(queue, |queue| format_number(u64::from(queue.depth)))
@@ -59,15 +68,32 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
 #[component]
 pub(crate) fn Queues() -> impl IntoView {
     let (sort, sort_options) = sort_control(&SORTS);
-    let data = use_list(move |query, limit| View::Queues { query, sort: sort.get(), limit });
+    let data = use_list(move |query, limit| View::Queues {
+        query,
+        sort: sort.get(),
+        limit,
+    });
     let list = List {
         class: "t-queues",
         title: "Queues",
         row_testid: "queue-row",
         filter: ("path", "Filter queues by path"),
         columns: COLUMNS,
-        keys: |list: &QueueList| (list.rows.iter().map(|queue| queue.path.to_string()).collect(), list.total),
-        find: |list, path| list.rows.iter().find(|queue| queue.path.as_str() == path).cloned(),
+        keys: |list: &QueueList| {
+            (
+                list.rows
+                    .iter()
+                    .map(|queue| queue.path.to_string())
+                    .collect(),
+                list.total,
+            )
+        },
+        find: |list, path| {
+            list.rows
+                .iter()
+                .find(|queue| queue.path.as_str() == path)
+                .cloned()
+        },
         page: Page::Queue,
         row_class: |_| "",
         empty_state: || nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),

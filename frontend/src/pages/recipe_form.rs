@@ -70,8 +70,14 @@ impl RecipeForm {
         self.path.set(declaration.path.clone());
         self.kind.set(declaration.kind);
         self.members.set(declaration.members.clone());
-        self.readers.set(declaration.readers.clone().unwrap_or_default());
-        self.capacity.set(declaration.capacity.map(|capacity| capacity.to_string()).unwrap_or_default());
+        self.readers
+            .set(declaration.readers.clone().unwrap_or_default());
+        self.capacity.set(
+            declaration
+                .capacity
+                .map(|capacity| capacity.to_string())
+                .unwrap_or_default(),
+        );
         self.identity.set(identity);
         self.pointer.set(pointer);
         self.persistent.set(declaration.persistent);
@@ -81,19 +87,32 @@ impl RecipeForm {
     }
 
     pub(crate) fn prefill(self, route: &Route) {
-        for (key, field) in [("name", self.name), ("path", self.path), ("members", self.members)] {
+        for (key, field) in [
+            ("name", self.name),
+            ("path", self.path),
+            ("members", self.members),
+        ] {
             if let Some(value) = route.get(key) {
                 field.set(value.to_owned());
             }
         }
-        let kind = text::DECLARED_KINDS.iter().find(|(_, name, _)| route.get("kind") == Some(*name));
+        let kind = text::DECLARED_KINDS
+            .iter()
+            .find(|(_, name, _)| route.get("kind") == Some(*name));
         if let Some((kind, ..)) = kind {
             self.kind.set(*kind);
         }
     }
 
     pub(crate) fn clear(self) {
-        for field in [self.name, self.path, self.members, self.readers, self.capacity, self.pointer] {
+        for field in [
+            self.name,
+            self.path,
+            self.members,
+            self.readers,
+            self.capacity,
+            self.pointer,
+        ] {
             field.set(String::new());
         }
         self.kind.set(DeclaredKind::Mutex);
@@ -106,8 +125,9 @@ impl RecipeForm {
     /// `None` while a required field is empty. Reactive.
     fn declaration(self) -> Option<Declaration> {
         let kind = self.kind.get();
-        let typed =
-            |field: RwSignal<String>| Some(field.get().trim().to_owned()).filter(|text| !text.is_empty());
+        let typed = |field: RwSignal<String>| {
+            Some(field.get().trim().to_owned()).filter(|text| !text.is_empty())
+        };
         Some(Declaration {
             name: typed(self.name)?,
             path: typed(self.path)?,
@@ -120,7 +140,9 @@ impl RecipeForm {
                 .filter(|_| kind == DeclaredKind::Semaphore)
                 .map(|digits| digits.parse().unwrap_or(0)),
             identity: match self.identity.get() {
-                IdentityDecoder::Json(_) => IdentityDecoder::Json(self.pointer.get().trim().to_owned()),
+                IdentityDecoder::Json(_) => {
+                    IdentityDecoder::Json(self.pointer.get().trim().to_owned())
+                }
                 other => other,
             },
             unique_names: self.unique.get(),
@@ -199,7 +221,11 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
                       help: Option<Signal<&'static str>>,
                       field: RwSignal<String>,
                       testid: &'static str| {
-        let first = if testid == "recipe-name" { form.first } else { NodeRef::new() };
+        let first = if testid == "recipe-name" {
+            form.first
+        } else {
+            NodeRef::new()
+        };
         view! {
             <label class="form-field">
                 <span>{label}</span>
@@ -230,11 +256,23 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
     let kind_field = move || match kind.get() {
         DeclaredKind::ReadWrite => {
             let help = Some("Regular expression for members that request a read lock.".into());
-            input("Reader names", "read-.*", help, form.readers, "recipe-readers").into_any()
+            input(
+                "Reader names",
+                "read-.*",
+                help,
+                form.readers,
+                "recipe-readers",
+            )
+            .into_any()
         }
-        DeclaredKind::Semaphore => {
-            input("Maximum number of holders", "3", None, form.capacity, "recipe-capacity").into_any()
-        }
+        DeclaredKind::Semaphore => input(
+            "Maximum number of holders",
+            "3",
+            None,
+            form.capacity,
+            "recipe-capacity",
+        )
+        .into_any(),
         _ => ().into_any(),
     };
     let is_lock = Memo::new(move |_| !is_queue(kind.get()));
@@ -243,8 +281,15 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         _ => text::MEMBERS_HELP,
     });
     let pointer = move || {
-        matches!(*form.identity.read(), IdentityDecoder::Json(_))
-            .then(|| input("JSON pointer", "/owner/host", None, form.pointer, "recipe-pointer"))
+        matches!(*form.identity.read(), IdentityDecoder::Json(_)).then(|| {
+            input(
+                "JSON pointer",
+                "/owner/host",
+                None,
+                form.pointer,
+                "recipe-pointer",
+            )
+        })
     };
     view! {
         <form class="trial-form" on:submit=|event| event.prevent_default()>
@@ -322,8 +367,15 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let target = matched.path.to_string();
     let holders: Vec<String> = matched.holders.iter().map(member_name).collect();
-    let holders = if holders.is_empty() { UNKNOWN.to_owned() } else { holders.join(", ") };
-    let current_recipe = matched.today.as_ref().map_or_else(|| "not detected".to_owned(), recipe_summary);
+    let holders = if holders.is_empty() {
+        UNKNOWN.to_owned()
+    } else {
+        holders.join(", ")
+    };
+    let current_recipe = matched
+        .today
+        .as_ref()
+        .map_or_else(|| "not detected".to_owned(), recipe_summary);
     view! {
         <li class="match">
             <a class="link mono" href=router.live_href(Page::Tree(Some(target)))>{path_text(matched.path.as_str())}</a>
@@ -352,10 +404,14 @@ fn save_button(
         let name = form.name.get().trim().to_owned();
         let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
         let name_taken = existing_names.with(|existing_names| {
-            let (name, is_saved) = existing_names.iter().find(|(existing, _)| *existing == name)?;
+            let (name, is_saved) = existing_names
+                .iter()
+                .find(|(existing, _)| *existing == name)?;
             (!is_own_name).then(|| text::name_taken(name, *is_saved))
         });
-        let reason = cluster.action_disabled_reason("/", "declare_recipe").or(name_taken);
+        let reason = cluster
+            .action_disabled_reason("/", "declare_recipe")
+            .or(name_taken);
         let state_reason = state.with(|state| match state {
             TrialState::Found(_) => None,
             TrialState::Incomplete => Some("Complete the form first."),
@@ -365,15 +421,23 @@ fn save_button(
         reason.or_else(|| state_reason.map(str::to_owned))
     });
     let press = move |_| {
-        let Some(declaration) = declaration.get_untracked() else { return };
+        let Some(declaration) = declaration.get_untracked() else {
+            return;
+        };
         let replaced_name = form.edited_name.get_untracked();
         is_saving.set(true);
         spawn_local(async move {
             match api::save_recipe(&declaration, replaced_name.as_deref()).await {
                 Ok(()) => {
-                    let verb = if replaced_name.is_some() { "Changed" } else { "Saved" };
+                    let verb = if replaced_name.is_some() {
+                        "Changed"
+                    } else {
+                        "Saved"
+                    };
                     let name = &declaration.name;
-                    toasts.show_success(format!("{verb} declared.{name}. The tree is being scanned again."));
+                    toasts.show_success(format!(
+                        "{verb} declared.{name}. The tree is being scanned again."
+                    ));
                     form.clear();
                     on_saved();
                 }

@@ -40,21 +40,34 @@ pub(crate) fn Recipes() -> impl IntoView {
         }
         Some(Ok(recipes)) => {
             let row = |declaration: &Declaration| {
-                declaration_row(declaration, recipes.kept.contains(&declaration.name), form, load)
+                declaration_row(
+                    declaration,
+                    recipes.kept.contains(&declaration.name),
+                    form,
+                    load,
+                )
             };
-            view! { <ul class="lines">{recipes.declared.iter().map(row).collect_view()}</ul> }.into_any()
+            view! { <ul class="lines">{recipes.declared.iter().map(row).collect_view()}</ul> }
+                .into_any()
         }
     };
     let existing_names = Memo::new(move |_| match &*recipes_result.read() {
         Some(Ok(recipes)) => {
-            let names = recipes.declared.iter().map(|declaration| declaration.name.clone());
-            names.map(|name| (name.clone(), recipes.kept.contains(&name))).collect()
+            let names = recipes
+                .declared
+                .iter()
+                .map(|declaration| declaration.name.clone());
+            names
+                .map(|name| (name.clone(), recipes.kept.contains(&name)))
+                .collect()
         }
         _ => Vec::new(),
     });
     let title = move || {
-        form.edited_name()
-            .map_or_else(|| "Declare a layout".to_owned(), |name| format!("Edit declared.{name}"))
+        form.edited_name().map_or_else(
+            || "Declare a layout".to_owned(),
+            |name| format!("Edit declared.{name}"),
+        )
     };
     view! {
         <section class="page scrolls" aria-label="Recipes" data-testid="recipes-page">
@@ -92,12 +105,15 @@ fn declaration_row(
     form: RecipeForm,
     load: impl Fn() + Copy + Send + Sync + 'static,
 ) -> AnyView {
-    let kind = text::DECLARED_KINDS.iter().find(|(kind, ..)| *kind == declaration.kind);
+    let kind = text::DECLARED_KINDS
+        .iter()
+        .find(|(kind, ..)| *kind == declaration.kind);
     let kind = kind.map_or("", |(_, _, label)| *label);
     let origin = if is_saved {
         row_buttons(declaration, form, load)
     } else {
-        view! { <span class="quiet" title=text::CONFIGURED_HINT>"from the configuration"</span> }.into_any()
+        view! { <span class="quiet" title=text::CONFIGURED_HINT>"from the configuration"</span> }
+            .into_any()
     };
     view! {
         <li class="line declared" data-testid="declared-row" data-name=declaration.name.clone() data-kept=is_saved.to_string()>
@@ -158,7 +174,11 @@ fn remove_recipe(
             return toasts.show_error(&error);
         }
         let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, load));
-        toasts.show(Level::Ok, format!("Removed declared.{name}."), Some(("Undo", undo)));
+        toasts.show(
+            Level::Ok,
+            format!("Removed declared.{name}."),
+            Some(("Undo", undo)),
+        );
         if form.is_editing(&name) {
             form.clear();
         }
@@ -188,7 +208,8 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
         }
     };
     let group = |queues: bool| {
-        let is_in_group = |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
+        let is_in_group =
+            |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
         let rows: Vec<_> = recipes.iter().filter(is_in_group).map(row).collect();
         let title = if queues { "Queues" } else { "Locks" };
         (!rows.is_empty()).then(|| {

@@ -19,12 +19,22 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     let lock = lock.clone();
     // In the order of the holders above.
     let paths = view.select(move |detail: &LockDetail| {
-        let has_remedies =
-            |holder: &&Member| detail.remedies.iter().any(|remedies| remedies.path == holder.path);
-        detail.holders.iter().filter(has_remedies).map(|holder| holder.path.clone()).collect::<Vec<_>>()
+        let has_remedies = |holder: &&Member| {
+            detail
+                .remedies
+                .iter()
+                .any(|remedies| remedies.path == holder.path)
+        };
+        detail
+            .holders
+            .iter()
+            .filter(has_remedies)
+            .map(|holder| holder.path.clone())
+            .collect::<Vec<_>>()
     });
-    let without_remedies =
-        view.select(move |detail: &LockDetail| detail.holders.len().saturating_sub(detail.remedies.len()));
+    let without_remedies = view.select(move |detail: &LockDetail| {
+        detail.holders.len().saturating_sub(detail.remedies.len())
+    });
     let content = move || {
         let lock = lock.clone();
         view! {
@@ -41,15 +51,26 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
 fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bool) -> AnyView {
     let holder_path = path.clone();
     let member = view.select(move |detail: &LockDetail| {
-        detail.holders.iter().find(|holder| holder.path == holder_path).cloned()
+        detail
+            .holders
+            .iter()
+            .find(|holder| holder.path == holder_path)
+            .cloned()
     });
     let name = latest(move || member.read().as_ref().map(member_name));
     let holder_path = path.clone();
     let remedy = move |kind: RemedyKind| {
         let holder_path = holder_path.clone();
         let remedy = view.select(move |detail: &LockDetail| {
-            let remedies = detail.remedies.iter().find(|remedies| remedies.path == holder_path)?;
-            remedies.remedies.iter().find(|remedy| remedy.kind == kind).cloned()
+            let remedies = detail
+                .remedies
+                .iter()
+                .find(|remedies| remedies.path == holder_path)?;
+            remedies
+                .remedies
+                .iter()
+                .find(|remedy| remedy.kind == kind)
+                .cloned()
         });
         remedy_row(lock, kind, remedy, member)
     };
@@ -74,12 +95,17 @@ fn remedy_row(
     member: Memo<Option<Member>>,
 ) -> impl IntoView + use<> {
     let offered = Memo::new(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
-    let reason =
-        Memo::new(move |_| remedy.read().as_ref().map(|remedy| remedy.why.clone()).unwrap_or_default());
+    let reason = Memo::new(move |_| {
+        remedy
+            .read()
+            .as_ref()
+            .map(|remedy| remedy.why.clone())
+            .unwrap_or_default()
+    });
     let not_offered_chip =
         move || (!offered.get()).then(|| view! { <span class="chip">"not available"</span> });
-    let facts =
-        (kind == RemedyKind::Stop).then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
+    let facts = (kind == RemedyKind::Stop)
+        .then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
     view! {
         <li class="remedy" class:refused=move || !offered.get() data-testid="rung" data-deed=json_name(&kind) data-offered=move || offered.get().to_string()>
             <div class="remedy-text">
@@ -96,7 +122,8 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
     let client = Memo::new(move |_| remedy.read().as_ref()?.client.clone());
     let server = Memo::new(move |_| remedy.read().as_ref()?.server.clone());
     let expiry = Memo::new(move |_| remedy.read().as_ref()?.expires);
-    let ephemerals = Memo::new(move |_| remedy.read().as_ref().map_or(0, |remedy| remedy.ephemerals));
+    let ephemerals =
+        Memo::new(move |_| remedy.read().as_ref().map_or(0, |remedy| remedy.ephemerals));
     let client_address = move || match client.get() {
         Some(client) => view! {
             <span data-testid="rung-client">{client.clone()}</span> " "
@@ -107,7 +134,9 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
     };
     let expiry = move || {
         let expiry = expiry.get()?;
-        Some(view! { <dt>"Session ends in"</dt><dd data-testid="rung-ends">{countdown(expiry)}</dd> })
+        Some(
+            view! { <dt>"Session ends in"</dt><dd data-testid="rung-ends">{countdown(expiry)}</dd> },
+        )
     };
     view! {
         <dl class="facts remedy-facts">
@@ -146,21 +175,32 @@ pub(crate) fn findings_with_cures(
 
 /// Whether the cure deletes a znode that the finding mentions.
 fn cures_finding(remedy: &Remedy, finding: &Finding) -> bool {
-    remedy.target.as_ref().is_some_and(|target| finding.members.contains(&target.path))
+    remedy
+        .target
+        .as_ref()
+        .is_some_and(|target| finding.members.contains(&target.path))
 }
 
 fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     let target = remedy.target.as_ref().map(|target| target.path.clone());
     let member = view.select(move |detail: &LockDetail| {
         let mut members = detail.waiters.iter().chain(&detail.holders);
-        members.find(|member| Some(&member.path) == target.as_ref()).cloned()
+        members
+            .find(|member| Some(&member.path) == target.as_ref())
+            .cloned()
     });
-    let title = if remedy.offered { "Repair" } else { "Cannot be repaired now" };
+    let title = if remedy.offered {
+        "Repair"
+    } else {
+        "Cannot be repaired now"
+    };
     let (reason, offered) = (remedy.why.clone(), remedy.offered);
-    let description = remedy
-        .target
-        .as_ref()
-        .map(|target| format!("Deletes only the znode `{}`. Its owner holds no lock.", target.path.name()));
+    let description = remedy.target.as_ref().map(|target| {
+        format!(
+            "Deletes only the znode `{}`. Its owner holds no lock.",
+            target.path.name()
+        )
+    });
     let remedy = Memo::new(move |_| Some(remedy.clone()));
     view! {
         <div class="remedy cure" class:refused=!offered data-testid="cure" data-offered=offered.to_string()>

@@ -6,8 +6,8 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, absence_state, age, dynamic, focus_next_row, path_text,
-    skeleton, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, absence_state, age, dynamic, focus_next_row,
+    path_text, skeleton, slice_rows, virtual_rows,
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
@@ -36,15 +36,21 @@ const TERMS: [(&str, &str); 13] = [
 
 const COLUMNS: &[Column<Arc<SearchMatch>>] = &[
     Column::new("c-path mono", "Path", |found| match_path(&found)),
-    Column::new("c-data mono soft fill", "Data", |found| found.data.as_ref().map(excerpt).into_any()),
+    Column::new("c-data mono soft fill", "Data", |found| {
+        found.data.as_ref().map(excerpt).into_any()
+    }),
     Column::new("c-size num right quiet", "Size", |found| {
         // Znodes without a stat have neither a time nor a size.
         let is_known = found.changed.0 > 0 || found.size > 0;
-        is_known.then(|| format_size(u64::try_from(found.size).unwrap_or(0))).into_any()
+        is_known
+            .then(|| format_size(u64::try_from(found.size).unwrap_or(0)))
+            .into_any()
     }),
     Column::new("c-changed num right quiet", "Changed", |found| {
         // ZooKeeper's own znodes have no time.
-        (found.changed.0 > 0).then(|| view! { {age(found.changed)} " ago" }).into_any()
+        (found.changed.0 > 0)
+            .then(|| view! { {age(found.changed)} " ago" })
+            .into_any()
     }),
 ];
 
@@ -77,7 +83,12 @@ pub(crate) fn Search() -> impl IntoView {
             view! { {absence_state(Icon::SEARCH, "No results", searched)} {terms()} }.into_any()
         }
         State::Rows => {
-            let kind = ListKind { role: "grid", class: "t-search", label: "Matches", one_line: false };
+            let kind = ListKind {
+                role: "grid",
+                class: "t-search",
+                label: "Matches",
+                one_line: false,
+            };
             let slice = move |range| found.with(|found| slice_rows(&found.items, range));
             virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
         }
@@ -118,10 +129,12 @@ pub(crate) fn Search() -> impl IntoView {
         )
     };
     let large_znodes = move || {
-        let partly_searched = Some(truncated.get()).filter(|count| *count > 0).map(text::partly_searched);
-        has_large_znodes
-            .get()
-            .then(|| view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> })
+        let partly_searched = Some(truncated.get())
+            .filter(|count| *count > 0)
+            .map(text::partly_searched);
+        has_large_znodes.get().then(
+            || view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> },
+        )
     };
     let handle_arrow = move |event: web_sys::KeyboardEvent| {
         let is_handled = match event.key().as_str() {
@@ -175,8 +188,13 @@ fn row(found: SearchMatch, index: Signal<usize>) -> AnyView {
 /// The name is highlighted if it matches.
 fn match_path(found: &SearchMatch) -> AnyView {
     let path = found.path.as_str();
-    let Some(name) = &found.name else { return path_text(path).into_any() };
-    let parent = path.strip_suffix(found.path.name()).unwrap_or_default().to_owned();
+    let Some(name) = &found.name else {
+        return path_text(path).into_any();
+    };
+    let parent = path
+        .strip_suffix(found.path.name())
+        .unwrap_or_default()
+        .to_owned();
     view! {
         <span class="path" title=path.to_owned()>
             <span class="path-head">{parent}</span>
@@ -187,6 +205,10 @@ fn match_path(found: &SearchMatch) -> AnyView {
 }
 
 fn excerpt(excerpt: &Excerpt) -> impl IntoView + use<> {
-    let Excerpt { before, matched, after } = excerpt.clone();
+    let Excerpt {
+        before,
+        matched,
+        after,
+    } = excerpt.clone();
     view! { {before} <mark>{matched}</mark> {after} }
 }

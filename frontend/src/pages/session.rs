@@ -2,12 +2,14 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::{LockMembership, SessionDetail};
-use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
+use zooscope_protocol::{
+    ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath,
+};
 
 use crate::components::{
-    CopyButton, Icon, absence_note, absence_state, dynamic, elapsed, error_state, evict_button, figure, icon,
-    keyed_rows, latest, level_mark, loading_state, lower_bound_sign, path_text, release_membership, section,
-    session_expiry, show_more, text_of,
+    CopyButton, Icon, absence_note, absence_state, dynamic, elapsed, error_state, evict_button,
+    figure, icon, keyed_rows, latest, level_mark, loading_state, lower_bound_sign, path_text,
+    release_membership, section, session_expiry, show_more, text_of,
 };
 use crate::format::{Level, format_duration, format_number, identity_name, or_unknown};
 use crate::pages::list::detail_head;
@@ -23,7 +25,9 @@ pub(crate) fn session_page(id: String) -> AnyView {
         return view! { <section class="page">{error_state("Session not found", text::INVALID_SESSION_ID_BODY)}</section> }
             .into_any();
     };
-    let view = use_view(move || View::Session { session: session_id });
+    let view = use_view(move || View::Session {
+        session: session_id,
+    });
     let session = view.select(|detail: &SessionDetail| detail.session.as_deref().cloned());
     let holds = view.select(|detail: &SessionDetail| detail.holds.clone());
     let waits = view.select(|detail: &SessionDetail| detail.waits.clone());
@@ -44,10 +48,17 @@ pub(crate) fn session_page(id: String) -> AnyView {
     // Not on the Waits page itself.
     let waits_link = move || {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
-        let has_waits =
-            session.read().as_ref().is_some_and(|session| session.behind > 0 || !session.waits.is_empty());
-        let href = route.link(Page::Waits).with("session", &session_id.to_string()).href();
-        has_waits.then(|| view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> })
+        let has_waits = session
+            .read()
+            .as_ref()
+            .is_some_and(|session| session.behind > 0 || !session.waits.is_empty());
+        let href = route
+            .link(Page::Waits)
+            .with("session", &session_id.to_string())
+            .href();
+        has_waits.then(
+            || view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> },
+        )
     };
     let title = view! { <h1 class="path-title mono">{id.clone()} <CopyButton value=id.clone() what="session ID"/></h1> };
     let facts = move || session.read().as_ref().map(client_facts);
@@ -64,7 +75,13 @@ pub(crate) fn session_page(id: String) -> AnyView {
 }
 
 fn client_facts(session: &Session) -> impl IntoView + use<> {
-    let ClientInfo { client, server, last_operation, connected, .. } = session.client_info.clone();
+    let ClientInfo {
+        client,
+        server,
+        last_operation,
+        connected,
+        ..
+    } = session.client_info.clone();
     view! {
         <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
         {client.map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
@@ -76,11 +93,26 @@ fn client_facts(session: &Session) -> impl IntoView + use<> {
 
 fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
     let timeout = |session: &Session| {
-        or_unknown(session.client_info.timeout_ms.map(|millis| format_duration(millis.into())))
+        or_unknown(
+            session
+                .client_info
+                .timeout_ms
+                .map(|millis| format_duration(millis.into())),
+        )
     };
-    let client = move || session.read().as_ref().map(|session| session.client_info.clone());
-    let oldest =
-        move || session.read().as_ref().filter(|session| session.ephemerals > 0).map(|session| session.since);
+    let client = move || {
+        session
+            .read()
+            .as_ref()
+            .map(|session| session.client_info.clone())
+    };
+    let oldest = move || {
+        session
+            .read()
+            .as_ref()
+            .filter(|session| session.ephemerals > 0)
+            .map(|session| session.since)
+    };
     view! {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
@@ -101,8 +133,14 @@ fn membership_section(
 ) -> impl IntoView {
     let holding = holder.is_some();
     let router = expect_context::<Router>();
-    let key = |membership: &LockMembership| (membership.lock.to_string(), membership.member.path.to_string());
-    let keys = move || memberships.with(|memberships| memberships.iter().map(key).collect::<Vec<_>>());
+    let key = |membership: &LockMembership| {
+        (
+            membership.lock.to_string(),
+            membership.member.path.to_string(),
+        )
+    };
+    let keys =
+        move || memberships.with(|memberships| memberships.iter().map(key).collect::<Vec<_>>());
     let row = move |(lock, member): (String, String)| {
         let path = lock.clone();
         let membership = latest(move || {
@@ -139,8 +177,8 @@ fn membership_section(
             </li>
         }
     };
-    let button =
-        holder.map(|session| view! { <span class="more">{evict_button(session, memberships)}</span> });
+    let button = holder
+        .map(|session| view! { <span class="more">{evict_button(session, memberships)}</span> });
     let is_empty = move || memberships.read().is_empty();
     let list = view! {
         <ul class="lines">{keyed_rows(keys, move |key, _| row(key))}</ul>
@@ -152,10 +190,24 @@ fn membership_section(
 fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) -> impl IntoView {
     let router = expect_context::<Router>();
     let all = RwSignal::new(false);
-    let count = move || session.read().as_ref().map_or(0, |session| session.ephemerals as usize);
+    let count = move || {
+        session
+            .read()
+            .as_ref()
+            .map_or(0, |session| session.ephemerals as usize)
+    };
     let shown = move || {
-        let limit = if all.get() { usize::MAX } else { INITIAL_ZNODES };
-        own_znodes.read().iter().take(limit).map(ToString::to_string).collect::<Vec<_>>()
+        let limit = if all.get() {
+            usize::MAX
+        } else {
+            INITIAL_ZNODES
+        };
+        own_znodes
+            .read()
+            .iter()
+            .take(limit)
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
     };
     let row = move |path: String| {
         view! {
@@ -164,20 +216,35 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
     };
     let rest = move || {
         let loaded = own_znodes.read().len();
-        let shown = loaded.min(if all.get() { usize::MAX } else { INITIAL_ZNODES });
+        let shown = loaded.min(if all.get() {
+            usize::MAX
+        } else {
+            INITIAL_ZNODES
+        });
         let rest = count().saturating_sub(shown);
         let can_show = !all.get() && loaded > INITIAL_ZNODES;
         (rest > 0).then(|| view! { <p class="footnote">{show_more(rest, all, can_show)}</p> })
     };
     let hint = move || (count() > 0).then_some("Deleted when the session ends.");
     let list = view! { <ul class="lines">{keyed_rows(shown, move |path, _| row(path))}</ul> {dynamic(rest)} };
-    section("Ephemeral znodes", view! { <span class="quiet">{dynamic(hint)}</span> }, list)
+    section(
+        "Ephemeral znodes",
+        view! { <span class="quiet">{dynamic(hint)}</span> },
+        list,
+    )
 }
 
 pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
     if sources.is_empty() {
-        let is_past = expect_context::<Stream>().clock.moment.with(Option::is_some);
-        let text = if is_past { text::CLIENTS_RECORDED } else { "No server has been queried yet." };
+        let is_past = expect_context::<Stream>()
+            .clock
+            .moment
+            .with(Option::is_some);
+        let text = if is_past {
+            text::CLIENTS_RECORDED
+        } else {
+            "No server has been queried yet."
+        };
         return view! { <p class="sources quiet" data-testid="sources">{text}</p> }.into_any();
     }
     let source_view = |source: &SessionSource| {
@@ -191,7 +258,10 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
         }
     };
     // Servers often lack the same permission.
-    let mut problems: Vec<&str> = sources.iter().filter_map(|source| source.problem.as_deref()).collect();
+    let mut problems: Vec<&str> = sources
+        .iter()
+        .filter_map(|source| source.problem.as_deref())
+        .collect();
     problems.dedup();
     let problem = |sentence: &str| {
         view! {

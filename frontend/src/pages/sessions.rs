@@ -4,7 +4,9 @@ use leptos::prelude::*;
 use zooscope_protocol::view::SessionList;
 use zooscope_protocol::{Session, View, ZnodePath};
 
-use crate::components::{Icon, absence_state, dynamic, highlighted, path_text, session_expiry, text_of};
+use crate::components::{
+    Icon, absence_state, dynamic, highlighted, path_text, session_expiry, text_of,
+};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page};
@@ -28,10 +30,15 @@ const COLUMNS: &[Column<Row<Session>>] = &[
     }),
     Column::new("c-who fill", "Client name", |session| {
         let name = |session: &Session| {
-            or_unknown(identity_name(session.identity.as_deref()).or(session.client_info.client.clone()))
+            or_unknown(
+                identity_name(session.identity.as_deref()).or(session.client_info.client.clone()),
+            )
         };
         let is_disconnected = move || {
-            session.read().as_ref().is_some_and(|session| session.client_info.connected == Some(false))
+            session
+                .read()
+                .as_ref()
+                .is_some_and(|session| session.client_info.connected == Some(false))
         };
         let chip = move || {
             is_disconnected().then(
@@ -44,23 +51,45 @@ const COLUMNS: &[Column<Row<Session>>] = &[
         text_of(session, |session| session.session.to_string()).into_any()
     }),
     Column::new("c-client mono fill", "Client address", |session| {
-        text_of(session, |session| or_unknown(session.client_info.client.clone())).into_any()
+        text_of(session, |session| {
+            or_unknown(session.client_info.client.clone())
+        })
+        .into_any()
     }),
     Column::new("c-server mono soft fill", "Server", |session| {
-        text_of(session, |session| or_unknown(session.client_info.server.clone())).into_any()
+        text_of(session, |session| {
+            or_unknown(session.client_info.server.clone())
+        })
+        .into_any()
     }),
-    Column::new("c-holds mono fill", "Holds", |session| lock_paths(session, |session| &session.holds)),
-    Column::new("c-waits mono fill", "Waits for", |session| lock_paths(session, |session| &session.waits)),
-    Column::new("c-behind right num", "Blocked sessions", |session: Row<Session>| {
-        highlighted(session, |session| format_number(u64::from(session.behind)))
-    })
+    Column::new("c-holds mono fill", "Holds", |session| {
+        lock_paths(session, |session| &session.holds)
+    }),
+    Column::new("c-waits mono fill", "Waits for", |session| {
+        lock_paths(session, |session| &session.waits)
+    }),
+    Column::new(
+        "c-behind right num",
+        "Blocked sessions",
+        |session: Row<Session>| {
+            highlighted(session, |session| format_number(u64::from(session.behind)))
+        },
+    )
     .hint(text::TOTAL_BLOCKED_HINT)
     .narrow("", " blocked"),
     Column::new("c-own right num", "Ephemerals", |session| {
-        highlighted(session, |session| format_number(u64::from(session.ephemerals)))
+        highlighted(session, |session| {
+            format_number(u64::from(session.ephemerals))
+        })
     }),
     Column::new("c-expires right", "Expires in", |session: Row<Session>| {
-        session_expiry(move || session.read().as_ref().map(|session| session.client_info.clone())).into_any()
+        session_expiry(move || {
+            session
+                .read()
+                .as_ref()
+                .map(|session| session.client_info.clone())
+        })
+        .into_any()
     })
     .hint(text::EXPIRES_HINT)
     .narrow("expires ", ""),
@@ -70,25 +99,43 @@ const COLUMNS: &[Column<Row<Session>>] = &[
 pub(crate) fn Sessions() -> impl IntoView {
     let data = use_list(|query, limit| View::Sessions { query, limit });
     let sources = Memo::new(move |_| {
-        data.view.read(|list: &SessionList| list.sources.clone()).filter(|_| data.view.is_ready())
+        data.view
+            .read(|list: &SessionList| list.sources.clone())
+            .filter(|_| data.view.is_ready())
     });
     let list = List {
         class: "t-sessions",
         title: "Sessions",
         row_testid: "session-row",
-        filter: ("ID, address, name or path", "Filter sessions by ID, address, name or lock path"),
+        filter: (
+            "ID, address, name or path",
+            "Filter sessions by ID, address, name or lock path",
+        ),
         columns: COLUMNS,
         keys: |list: &SessionList| {
-            (list.rows.iter().map(|session| session.session.to_string()).collect(), list.total)
+            (
+                list.rows
+                    .iter()
+                    .map(|session| session.session.to_string())
+                    .collect(),
+                list.total,
+            )
         },
         find: |list, id| {
             let id = id.parse().ok()?;
-            list.rows.iter().find(|session| session.session == id).cloned()
+            list.rows
+                .iter()
+                .find(|session| session.session == id)
+                .cloned()
         },
         page: Page::Session,
         row_class: |_| "",
         empty_state: || {
-            absence_state(Icon::SESSIONS, "No sessions with ephemeral znodes", text::NO_SESSIONS_BODY)
+            absence_state(
+                Icon::SESSIONS,
+                "No sessions with ephemeral znodes",
+                text::NO_SESSIONS_BODY,
+            )
         },
     };
     let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));
@@ -97,8 +144,13 @@ pub(crate) fn Sessions() -> impl IntoView {
 
 /// The first path, and the number of further locks.
 fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
-    let paths =
-        Memo::new(move |_| session.read().as_ref().map(|session| locks(session).clone()).unwrap_or_default());
+    let paths = Memo::new(move |_| {
+        session
+            .read()
+            .as_ref()
+            .map(|session| locks(session).clone())
+            .unwrap_or_default()
+    });
     let view = move || {
         paths.with(|paths| match paths.as_slice() {
             [] => view! { <span class="quiet">{UNKNOWN}</span> }.into_any(),

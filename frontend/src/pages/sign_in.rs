@@ -27,7 +27,11 @@ pub(crate) fn SignIn() -> impl IntoView {
         spawn_local(async move {
             // Signed-in users are redirected, unless there is an error to read.
             if api::session().await.is_ok() {
-                if sign_in_error().is_none() { leave_sign_in_page() } else { already_signed_in.set(true) }
+                if sign_in_error().is_none() {
+                    leave_sign_in_page()
+                } else {
+                    already_signed_in.set(true)
+                }
             } else {
                 method.set(Some(api::login_method().await));
             }
@@ -40,9 +44,12 @@ pub(crate) fn SignIn() -> impl IntoView {
         }
         method.with(|method| match method {
             None => skeleton(3),
-            Some(Err(error)) => {
-                unavailable("The console does not answer", &error.message(), "Try again", load_method)
-            }
+            Some(Err(error)) => unavailable(
+                "The console does not answer",
+                &error.message(),
+                "Try again",
+                load_method,
+            ),
             Some(Ok(method)) => match (method.mode, &method.start) {
                 (AuthMode::Oidc, Some(start)) => provider_link(start),
                 (AuthMode::Proxy, _) => unavailable(
@@ -96,19 +103,30 @@ fn password_form() -> impl IntoView {
     let password = NodeRef::<Input>::new();
     let submission = Submission::default();
     // Password managers may fill in fields without an event. Read the fields on submit.
-    let read =
-        move |field: NodeRef<Input>| field.get_untracked().map(|field| field.value()).unwrap_or_default();
+    let read = move |field: NodeRef<Input>| {
+        field
+            .get_untracked()
+            .map(|field| field.value())
+            .unwrap_or_default()
+    };
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let body = LoginRequest { user: read(user).trim().to_owned(), password: read(password) };
+        let body = LoginRequest {
+            user: read(user).trim().to_owned(),
+            password: read(password),
+        };
         if body.user.is_empty() || body.password.is_empty() {
-            submission.error.set(Some("Enter your user name and password.".to_owned()));
+            submission
+                .error
+                .set(Some("Enter your user name and password.".to_owned()));
             let empty_field = if body.user.is_empty() { user } else { password };
             set_focus(empty_field.get_untracked());
             return;
         }
         submission.send(async move {
-            api::sign_in(&body).await.inspect_err(|_| reset_password_field(password))?;
+            api::sign_in(&body)
+                .await
+                .inspect_err(|_| reset_password_field(password))?;
             leave_sign_in_page();
             Ok(())
         });
@@ -169,7 +187,12 @@ fn provider_link(start: &str) -> AnyView {
     .into_any()
 }
 
-fn unavailable(title: &'static str, body: &str, label: &'static str, press: impl Fn() + 'static) -> AnyView {
+fn unavailable(
+    title: &'static str,
+    body: &str,
+    label: &'static str,
+    press: impl Fn() + 'static,
+) -> AnyView {
     view! {
         <div class="sign-in-form" data-testid="sign-in-dead-end">
             <h2>{title}</h2>

@@ -16,7 +16,8 @@ use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, loading_state_of, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, loading_state_of,
+    virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
@@ -61,7 +62,10 @@ struct TreeState {
 #[component]
 pub(crate) fn Tree() -> impl IntoView {
     let router = expect_context::<Router>();
-    let cluster = router.route_untracked().map(|route| route.cluster).unwrap_or_default();
+    let cluster = router
+        .route_untracked()
+        .map(|route| route.cluster)
+        .unwrap_or_default();
     let directories = OpenDirectories::new(cluster);
     let selected = Memo::new(move |_| match router.route()?.page {
         Page::Tree(path) => path,
@@ -71,7 +75,14 @@ pub(crate) fn Tree() -> impl IntoView {
     let rows = Memo::new(move |_| directories.rows());
     let dialogs = TreeDialogs::new(None);
     let tab_stop = Memo::new(move |_| tab_stop(&rows.read(), &selected.read(), handle));
-    let tree = TreeState { directories, rows, selected, tab_stop, focus: RwSignal::new(None), dialogs };
+    let tree = TreeState {
+        directories,
+        rows,
+        selected,
+        tab_stop,
+        focus: RwSignal::new(None),
+        dialogs,
+    };
     let order = sort_order();
     let filtered = filtered_directory(tree);
     let listing = Memo::new(move |_| Listing {
@@ -87,7 +98,12 @@ pub(crate) fn Tree() -> impl IntoView {
     reveal_selected(tree, handle);
     Effect::new(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
-        if tree.focus.read().as_ref().is_some_and(|path| directories.expects(path)) {
+        if tree
+            .focus
+            .read()
+            .as_ref()
+            .is_some_and(|path| directories.expects(path))
+        {
             return;
         }
         for (path, visible) in rows.read().visible_children(handle.range.get()) {
@@ -96,7 +112,8 @@ pub(crate) fn Tree() -> impl IntoView {
     });
 
     let cluster = expect_context::<ClusterState>();
-    let ready = Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
+    let ready =
+        Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
     let panel = move || match selected.get() {
         Some(path) => {
             let menu = TreeDialog::Menu(path.clone());
@@ -108,7 +125,9 @@ pub(crate) fn Tree() -> impl IntoView {
     let dialog = move || match dialogs.get()? {
         TreeDialog::Menu(path) => Some(untrack(|| menu_dialog(dialogs, path))),
         TreeDialog::Create(parent) => Some(untrack(|| create_dialog(dialogs, parent))),
-        TreeDialog::Export(path) => Some(untrack(|| export_dialog(&path, move || dialogs.set(None)))),
+        TreeDialog::Export(path) => {
+            Some(untrack(|| export_dialog(&path, move || dialogs.set(None))))
+        }
     };
     view! {
         <div class="split tree-split" class:open=move || selected.get().is_some()>
@@ -129,7 +148,12 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
         let parent = filtered.get_untracked().unwrap_or_else(|| "/".to_owned());
         dialogs.set(Some(TreeDialog::Create(parent)));
     };
-    let search = move || router.link(Page::Search).with("q", &router.query("q")).href();
+    let search = move || {
+        router
+            .link(Page::Search)
+            .with("q", &router.query("q"))
+            .href()
+    };
     let order = sort_order();
     let option = move |(sort, name, label): (ChildSort, &'static str, &'static str)| {
         view! { <option value=name prop:selected=move || order.get() == sort>{label}</option> }
@@ -177,7 +201,9 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
             Some(child) if child.num_children == 0 => parent_path(path).map(str::to_owned),
             Some(_) => Some(path.to_owned()),
             // The filter may hide the znode itself.
-            None => before.filter(|before| before.0 == selected).and_then(|before| before.1.clone()),
+            None => before
+                .filter(|before| before.0 == selected)
+                .and_then(|before| before.1.clone()),
         };
         (selected, directory)
     });
@@ -198,7 +224,10 @@ fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyVi
     let directory = listing.filtered.as_deref()?;
     let total = directories.with(directory, |list| list.total)?;
     let note = if !listing.query.is_empty() {
-        format!("{} in {directory}", text::many(u64::from(total), "match", "matches"))
+        format!(
+            "{} in {directory}",
+            text::many(u64::from(total), "match", "matches")
+        )
     } else if total > ChildSort::MAX_CHILDREN && listing.sort != ChildSort::Name {
         text::SORTED_BY_NAME.to_owned()
     } else {
@@ -209,7 +238,13 @@ fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyVi
 
 /// Scrolls to the selected znode and focuses it, as soon as it is loaded.
 fn reveal_selected(tree: TreeState, handle: ListHandle) {
-    let TreeState { directories, rows, selected, focus, .. } = tree;
+    let TreeState {
+        directories,
+        rows,
+        selected,
+        focus,
+        ..
+    } = tree;
     Effect::new(move || {
         let path = selected.get();
         if let Some(path) = &path {
@@ -219,7 +254,9 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
     });
     Effect::new(move || {
         let Some(path) = focus.get() else { return };
-        let Some(index) = rows.read().position(&path) else { return };
+        let Some(index) = rows.read().position(&path) else {
+            return;
+        };
         let is_rendered = handle.range.read().contains(&index);
         // The list can only scroll after the rows are rendered.
         request_animation_frame(move || {
@@ -235,8 +272,15 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
 /// The selected row or the first one. Falls back to a middle row if neither is rendered.
 fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> String {
     let range = handle.range.get();
-    let is_rendered = |path: &&str| rows.position(path).is_some_and(|index| range.contains(&index));
-    let path = selected.as_deref().into_iter().chain(["/"]).find(is_rendered);
+    let is_rendered = |path: &&str| {
+        rows.position(path)
+            .is_some_and(|index| range.contains(&index))
+    };
+    let path = selected
+        .as_deref()
+        .into_iter()
+        .chain(["/"])
+        .find(is_rendered);
     let middle = (range.start + range.end) / 2;
     let row = || rows.rows(middle..middle + 1).first().map(Row::key);
     path.map(str::to_owned).or_else(row).unwrap_or_default()
@@ -245,7 +289,12 @@ fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> S
 fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
     let count = Memo::new(move |_| tree.rows.with(TreeRows::len));
     let slice = move |range| tree.rows.read().rows(range).iter().map(Row::key).collect();
-    let kind = ListKind { role: "tree", class: "t-tree", label: "Znodes", one_line: true };
+    let kind = ListKind {
+        role: "tree",
+        class: "t-tree",
+        label: "Znodes",
+        one_line: true,
+    };
     let row = move |key: String, index: Signal<usize>| tree_row(tree, key, index);
     virtual_rows(handle, kind, ().into_any(), count, slice, row).into_any()
 }

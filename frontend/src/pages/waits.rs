@@ -101,10 +101,22 @@ fn head() -> AnyView {
 fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let (waiter, blocker, lock) = key.clone();
-    let edge = latest(move || waits.read().edges.iter().find(|edge| key_of(edge) == key).cloned());
+    let edge = latest(move || {
+        waits
+            .read()
+            .edges
+            .iter()
+            .find(|edge| key_of(edge) == key)
+            .cloned()
+    });
     let name = move |session: SessionId| {
         let identity = Memo::new(move |_| {
-            waits.read().sessions.iter().find(|node| node.session == session).map(graph::node_name)
+            waits
+                .read()
+                .sessions
+                .iter()
+                .find(|node| node.session == session)
+                .map(graph::node_name)
         });
         move || session_cell(session, identity.get().as_deref())
     };

@@ -29,15 +29,28 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
         [prefix] if members.len() > 1 => escape_regex(prefix),
         _ => ".*".to_owned(),
     };
-    let allowed = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
+    let allowed = |c: char| {
+        if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') {
+            c
+        } else {
+            '-'
+        }
+    };
     let name: String = lock.path.name().chars().take(64).map(allowed).collect();
-    let route = Route::new(cluster, Page::Recipes).with("name", &name).with("path", lock.path.as_str());
-    Some(route.with("kind", kind).with("members", &format!("{prefix}(?<sequence>\\d{{{SEQUENCE_DIGITS}}})")))
+    let route = Route::new(cluster, Page::Recipes)
+        .with("name", &name)
+        .with("path", lock.path.as_str());
+    Some(route.with("kind", kind).with(
+        "members",
+        &format!("{prefix}(?<sequence>\\d{{{SEQUENCE_DIGITS}}})"),
+    ))
 }
 
 fn escape_regex(text: &str) -> String {
     let special = |c: &char| r"\.+*?()|[]{}^$".contains(*c);
-    text.chars().flat_map(|c| special(&c).then_some('\\').into_iter().chain([c])).collect()
+    text.chars()
+        .flat_map(|c| special(&c).then_some('\\').into_iter().chain([c]))
+        .collect()
 }
 
 #[cfg(test)]
@@ -47,7 +60,11 @@ mod tests {
     use super::*;
 
     fn lock(confidence: Confidence) -> Lock {
-        Lock { path: ZnodePath::parse("/rust/app").unwrap(), confidence, ..Lock::default() }
+        Lock {
+            path: ZnodePath::parse("/rust/app").unwrap(),
+            confidence,
+            ..Lock::default()
+        }
     }
 
     fn members(names: &[&str]) -> Vec<Member> {
@@ -64,17 +81,29 @@ mod tests {
     fn likely_lock_prefills_the_form() {
         let pattern = |names: &[&str]| {
             let route = declaration_route("c", &lock(Confidence::Likely), &members(names)).unwrap();
-            assert_eq!((route.get("path"), route.get("name")), (Some("/rust/app"), Some("app")));
+            assert_eq!(
+                (route.get("path"), route.get("name")),
+                (Some("/rust/app"), Some("app"))
+            );
             route.get("members").unwrap().to_owned()
         };
-        assert_eq!(pattern(&["a_0000000001", "b_0000000002"]), r".*(?<sequence>\d{10})");
-        assert_eq!(pattern(&["job.0000000001", "job.0000000002"]), r"job\.(?<sequence>\d{10})");
+        assert_eq!(
+            pattern(&["a_0000000001", "b_0000000002"]),
+            r".*(?<sequence>\d{10})"
+        );
+        assert_eq!(
+            pattern(&["job.0000000001", "job.0000000002"]),
+            r"job\.(?<sequence>\d{10})"
+        );
         assert_eq!(pattern(&["job.0000000001"]), r".*(?<sequence>\d{10})");
     }
 
     #[test]
     fn certain_lock_needs_no_declaration() {
-        assert_eq!(declaration_route("c", &lock(Confidence::Certain), &members(&["a_0000000001"])), None);
+        assert_eq!(
+            declaration_route("c", &lock(Confidence::Certain), &members(&["a_0000000001"])),
+            None
+        );
         assert_eq!(declaration_route("c", &lock(Confidence::Likely), &[]), None);
     }
 }

@@ -19,7 +19,10 @@ pub(crate) struct Router {
 
 impl Router {
     pub(crate) fn start() -> Self {
-        let router = Self { route: RwSignal::new(current_route()), unsaved: RwSignal::new(false) };
+        let router = Self {
+            route: RwSignal::new(current_route()),
+            unsaved: RwSignal::new(false),
+        };
         let _ = window_event_listener(leptos::ev::popstate, move |_| router.follow_history());
         let _ = window_event_listener_untyped("beforeunload", move |event| {
             if router.unsaved.get_untracked() {
@@ -36,12 +39,21 @@ impl Router {
     }
 
     pub(crate) fn cluster(self) -> String {
-        self.route.with(|route| route.as_ref().map(|route| route.cluster.clone()).unwrap_or_default())
+        self.route.with(|route| {
+            route
+                .as_ref()
+                .map(|route| route.cluster.clone())
+                .unwrap_or_default()
+        })
     }
 
     /// Whether the URL has a moment in the past. Reactive.
     pub(crate) fn is_rewound(self) -> bool {
-        self.route.with(|route| route.as_ref().is_some_and(|route| route.rewound_to().is_some()))
+        self.route.with(|route| {
+            route
+                .as_ref()
+                .is_some_and(|route| route.rewound_to().is_some())
+        })
     }
 
     pub(crate) fn route_untracked(self) -> Option<Route> {
@@ -49,8 +61,13 @@ impl Router {
     }
 
     pub(crate) fn query(self, key: &str) -> String {
-        self.route
-            .with(|route| route.as_ref().and_then(|route| route.get(key)).unwrap_or_default().to_owned())
+        self.route.with(|route| {
+            route
+                .as_ref()
+                .and_then(|route| route.get(key))
+                .unwrap_or_default()
+                .to_owned()
+        })
     }
 
     /// A page of the current cluster, at the same moment. Reactive.
@@ -73,7 +90,11 @@ impl Router {
     /// The option whose URL name is the value of a query parameter. Reactive.
     pub(crate) fn option<T: Copy>(self, key: &str, options: &[UrlOption<T>]) -> T {
         let name = self.query(key);
-        options.iter().find(|(_, known, _)| *known == name).unwrap_or(&options[0]).0
+        options
+            .iter()
+            .find(|(_, known, _)| *known == name)
+            .unwrap_or(&options[0])
+            .0
     }
 
     /// Adds an entry to the browser's history.
@@ -93,15 +114,24 @@ impl Router {
     /// Opens a page beside the current list, with the same filter and sort order.
     pub(crate) fn open_beside(self, page: Page) {
         if let Some(route) = self.route_untracked() {
-            self.navigate(Route { page, ..route.list() });
+            self.navigate(Route {
+                page,
+                ..route.list()
+            });
         }
     }
 
     /// Closes the page beside the list.
     pub(crate) fn close_beside(self) {
-        let Some(route) = self.route_untracked() else { return };
+        let Some(route) = self.route_untracked() else {
+            return;
+        };
         let list = route.clone().list();
-        if list.page == route.page { self.replace(list) } else { self.navigate(list) }
+        if list.page == route.page {
+            self.replace(list)
+        } else {
+            self.navigate(list)
+        }
     }
 
     /// Replaces the current history entry, for example while a filter is typed.
@@ -133,11 +163,15 @@ impl Router {
         let stays = self.route_untracked().as_ref().map(page) == next.map(page);
         stays
             || !self.unsaved.get_untracked()
-            || window().confirm_with_message(text::DISCARD_UNSAVED).unwrap_or(true)
+            || window()
+                .confirm_with_message(text::DISCARD_UNSAVED)
+                .unwrap_or(true)
     }
 
     fn update_history(self, route: &Route, replace: bool) {
-        let Ok(history) = window().history() else { return };
+        let Ok(history) = window().history() else {
+            return;
+        };
         let href = route.href();
         let _ = if replace {
             history.replace_state_with_url(&JsValue::NULL, "", Some(&href))
@@ -149,15 +183,18 @@ impl Router {
     /// Handles plain clicks on links to pages of this site. The browser handles all others.
     fn handle_click(self, event: &web_sys::MouseEvent) {
         let not_plain = event.default_prevented() || event.button() != 0;
-        if not_plain || event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key() {
+        if not_plain || event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key()
+        {
             return;
         }
         let anchor = closest_target(event, "a[href]");
-        let Some(anchor) = anchor.and_then(|anchor| anchor.dyn_into::<web_sys::HtmlAnchorElement>().ok())
+        let Some(anchor) =
+            anchor.and_then(|anchor| anchor.dyn_into::<web_sys::HtmlAnchorElement>().ok())
         else {
             return;
         };
-        if anchor.has_attribute("download") || anchor.host() != window().location().host().unwrap_or_default()
+        if anchor.has_attribute("download")
+            || anchor.host() != window().location().host().unwrap_or_default()
         {
             return;
         }
@@ -176,7 +213,9 @@ fn current_route() -> Option<Route> {
 /// Opens the sign-in page, which returns to the current page. Reloading the document removes all data from memory.
 pub(crate) fn redirect_to_sign_in() {
     let location = window().location();
-    let (Ok(path), Ok(search)) = (location.pathname(), location.search()) else { return };
+    let (Ok(path), Ok(search)) = (location.pathname(), location.search()) else {
+        return;
+    };
     if path != site_url(SIGN_IN_PATH) {
         let back = Route::parse(&path, &search).map(|route| route.href());
         let _ = location.replace(&sign_in_url(back.as_deref()));

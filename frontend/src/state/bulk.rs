@@ -49,7 +49,11 @@ pub(crate) struct BulkJobs {
 
 impl BulkJobs {
     pub(crate) fn new(toasts: Toasts) -> Self {
-        Self { open: RwSignal::new(None), jobs: RwSignal::new(Vec::new()), toasts }
+        Self {
+            open: RwSignal::new(None),
+            jobs: RwSignal::new(Vec::new()),
+            toasts,
+        }
     }
 
     pub(crate) fn review(self, review: BulkReview) {
@@ -57,7 +61,8 @@ impl BulkJobs {
     }
 
     pub(crate) fn track(self, cluster: String, progress: BulkProgress) {
-        self.open.set(Some(BulkDialog::Job(progress.digest.clone())));
+        self.open
+            .set(Some(BulkDialog::Job(progress.digest.clone())));
         self.add(cluster, progress);
     }
 
@@ -96,7 +101,11 @@ impl BulkJobs {
     }
 
     pub(crate) fn job(self, digest: &str) -> Option<BulkJob> {
-        self.jobs.read().iter().find(|job| job.progress.digest == digest).cloned()
+        self.jobs
+            .read()
+            .iter()
+            .find(|job| job.progress.digest == digest)
+            .cloned()
     }
 
     pub(crate) fn close(self) {
@@ -122,7 +131,12 @@ impl BulkJobs {
     }
 
     fn update_job(self, digest: &str, change: impl FnOnce(&mut BulkJob)) {
-        if let Some(job) = self.jobs.write().iter_mut().find(|job| job.progress.digest == digest) {
+        if let Some(job) = self
+            .jobs
+            .write()
+            .iter_mut()
+            .find(|job| job.progress.digest == digest)
+        {
             change(job);
         }
     }
@@ -131,7 +145,9 @@ impl BulkJobs {
         spawn_local(async move {
             let response = api::bulk_progress(&cluster, &digest, after).await;
             // The job was dropped from the list.
-            let Some(job) = untrack(|| self.job(&digest)) else { return };
+            let Some(job) = untrack(|| self.job(&digest)) else {
+                return;
+            };
             let (after, wait) = match response {
                 Ok(mut progress) => {
                     let reported = progress.count.saturating_sub(progress.left);
@@ -170,7 +186,9 @@ impl BulkJobs {
     }
 
     fn notify(self, digest: &str) {
-        let Some(job) = untrack(|| self.job(digest)) else { return };
+        let Some(job) = untrack(|| self.job(digest)) else {
+            return;
+        };
         if let Some(old_toast) = job.toast {
             self.toasts.dismiss(old_toast);
         }
@@ -181,8 +199,12 @@ impl BulkJobs {
             true => Level::Warn,
         };
         let dialog_digest = digest.to_owned();
-        let show = Callback::new(move |()| self.open.set(Some(BulkDialog::Job(dialog_digest.clone()))));
-        let message = job.connection_error.clone().unwrap_or_else(|| text::bulk_toast(progress));
+        let show =
+            Callback::new(move |()| self.open.set(Some(BulkDialog::Job(dialog_digest.clone()))));
+        let message = job
+            .connection_error
+            .clone()
+            .unwrap_or_else(|| text::bulk_toast(progress));
         let toast = self.toasts.show(level, message, Some(("Show", show)));
         self.update_job(digest, |job| job.toast = Some(toast));
     }

@@ -19,8 +19,16 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub(crate) fn start(moment: Memo<Option<Timestamp>>) -> Self {
-        let clock = Self { present: RwSignal::new(browser_time_ms()), offset: StoredValue::new(0), moment };
-        let tick = move || clock.present.set(browser_time_ms() + clock.offset.get_value());
+        let clock = Self {
+            present: RwSignal::new(browser_time_ms()),
+            offset: StoredValue::new(0),
+            moment,
+        };
+        let tick = move || {
+            clock
+                .present
+                .set(browser_time_ms() + clock.offset.get_value())
+        };
         let _ = set_interval_with_handle(tick, Duration::from_secs(1));
         clock
     }
@@ -35,7 +43,9 @@ impl Clock {
 
     /// The time that the page shows. Reactive.
     pub(crate) fn now(self) -> i64 {
-        self.moment.get().map_or_else(|| self.present.get(), |moment| moment.0)
+        self.moment
+            .get()
+            .map_or_else(|| self.present.get(), |moment| moment.0)
     }
 
     /// The real time, also while the page shows the past. Reactive.

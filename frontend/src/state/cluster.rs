@@ -22,24 +22,40 @@ pub(crate) struct ClusterState {
 }
 
 impl ClusterState {
-    pub(crate) fn follow(stream: Stream, history: History, user: CurrentUser, name: Signal<String>) -> Self {
+    pub(crate) fn follow(
+        stream: Stream,
+        history: History,
+        user: CurrentUser,
+        name: Signal<String>,
+    ) -> Self {
         let view = use_view(|| View::Status);
         let info = Memo::new(move |_| view.read(ClusterInfo::clone));
-        let status = Memo::new(move |_| connection_status(stream, history, &name.get(), info.get().as_ref()));
+        let status = Memo::new(move |_| {
+            connection_status(stream, history, &name.get(), info.get().as_ref())
+        });
         let disabled_reason = Memo::new(move |_| {
-            let read_only = stream.server.read().as_ref().is_some_and(|server| server.read_only);
+            let read_only = stream
+                .server
+                .read()
+                .as_ref()
+                .is_some_and(|server| server.read_only);
             match status.get() {
                 ConnectionStatus::Live(_) if read_only => {
                     Some("Read-only mode: actions are disabled.".to_owned())
                 }
-                ConnectionStatus::Live(_) if info.read().as_ref().is_some_and(ClusterInfo::is_keeper) => {
+                ConnectionStatus::Live(_)
+                    if info.read().as_ref().is_some_and(ClusterInfo::is_keeper) =>
+                {
                     Some(notice::KEEPER_ACTIONS.to_owned())
                 }
-                ConnectionStatus::Live(_) => user
-                    .freeze_reason()
-                    .map(|reason| format!("All actions are stopped. {}.", reason.trim_end_matches('.'))),
+                ConnectionStatus::Live(_) => user.freeze_reason().map(|reason| {
+                    format!("All actions are stopped. {}.", reason.trim_end_matches('.'))
+                }),
                 ConnectionStatus::Past { .. } => Some(text::PAST_ACTIONS.to_owned()),
-                other => Some(format!("Not available while the connection is “{}”.", other.label())),
+                other => Some(format!(
+                    "Not available while the connection is “{}”.",
+                    other.label()
+                )),
             }
         });
         let unavailable = Memo::new(move |_| {
@@ -50,15 +66,27 @@ impl ClusterState {
             !has_tree && history.moment().is_none()
         });
         let has_evidence = Memo::new(move |_| {
-            matches!(status.get(), ConnectionStatus::Live(_) | ConnectionStatus::Past { in_gap: false })
+            matches!(
+                status.get(),
+                ConnectionStatus::Live(_) | ConnectionStatus::Past { in_gap: false }
+            )
         });
         provide_context(ClusterUnavailable(unavailable));
-        Self { status, info, unavailable, has_evidence, disabled_reason, permissions: expect_context() }
+        Self {
+            status,
+            info,
+            unavailable,
+            has_evidence,
+            disabled_reason,
+            permissions: expect_context(),
+        }
     }
 
     /// Why the user cannot execute this action now. Reactive.
     pub(crate) fn action_disabled_reason(self, path: &str, permission: &str) -> Option<String> {
-        self.disabled_reason.get().or_else(|| self.permissions.disabled_reason(path, permission))
+        self.disabled_reason
+            .get()
+            .or_else(|| self.permissions.disabled_reason(path, permission))
     }
 
     pub(crate) fn is_stale(self) -> bool {
@@ -75,15 +103,23 @@ fn connection_status(
     match stream.connection.get() {
         ConnectionState::Offline => return ConnectionStatus::Offline,
         ConnectionState::Connecting => return ConnectionStatus::Connecting,
-        ConnectionState::Lost => return ConnectionStatus::Disconnected(stream.ms_since_heartbeat()),
+        ConnectionState::Lost => {
+            return ConnectionStatus::Disconnected(stream.ms_since_heartbeat());
+        }
         ConnectionState::Open => {}
     }
     // The past can also be viewed without ZooKeeper.
     if let Some(moment) = stream.clock.moment.get() {
-        return ConnectionStatus::Past { in_gap: history.gap_at(moment).is_some() };
+        return ConnectionStatus::Past {
+            in_gap: history.gap_at(moment).is_some(),
+        };
     }
-    let Some(info) = info else { return ConnectionStatus::Connecting };
-    let stale_ms = stream.heartbeat(name).and_then(|heartbeat| heartbeat.stale_ms);
+    let Some(info) = info else {
+        return ConnectionStatus::Connecting;
+    };
+    let stale_ms = stream
+        .heartbeat(name)
+        .and_then(|heartbeat| heartbeat.stale_ms);
     // The data also ages while the console is silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
     match info.status {

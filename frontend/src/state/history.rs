@@ -17,8 +17,11 @@ const REFRESH_INTERVAL_MS: i64 = 30_000;
 const MAX_ROWS: usize = 50;
 const MAX_INCIDENTS: usize = 200;
 
-pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] =
-    [(HOUR_MS, "hour", "Hour"), (DAY_MS, "", "Day"), (7 * DAY_MS, "week", "Week")];
+pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] = [
+    (HOUR_MS, "hour", "Hour"),
+    (DAY_MS, "", "Day"),
+    (7 * DAY_MS, "week", "Week"),
+];
 pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
     (ContentionBy::Lock, "", "Lock"),
     (ContentionBy::Client, "client", "Client"),
@@ -75,7 +78,11 @@ impl History {
         let request = Memo::new(move |_| {
             let route = router.route()?;
             let is_shown = route.page == Page::Overview || route.moment().is_some();
-            is_shown.then(|| ChartRequest { cluster: route.cluster, range: range.get(), by: by.get() })
+            is_shown.then(|| ChartRequest {
+                cluster: route.cluster,
+                range: range.get(),
+                by: by.get(),
+            })
         });
         Effect::new(move |before: Option<Option<ChartRequest>>| {
             let next = request.get();
@@ -101,15 +108,22 @@ impl History {
             if current.get_untracked().as_ref() != Some(&request) {
                 return;
             }
-            self.incidents.set(incidents.map(|page| page.items).unwrap_or_default());
+            self.incidents
+                .set(incidents.map(|page| page.items).unwrap_or_default());
             match map {
                 Ok(mut map) => {
                     // Without a recording, an empty column does not mean that no client waited.
                     let (start, mut gaps) = period
-                        .map_or((Some(map.from), map.gaps.clone()), |period| (period.since, period.gaps));
+                        .map_or((Some(map.from), map.gaps.clone()), |period| {
+                            (period.since, period.gaps)
+                        });
                     if start.is_none_or(|start| start > map.from) {
                         let cause = text::NOTHING_RECORDED.to_owned();
-                        let before_start = RecordingGap { since: map.from, until: start, cause };
+                        let before_start = RecordingGap {
+                            since: map.from,
+                            until: start,
+                            cause,
+                        };
                         gaps.insert(0, before_start.clone());
                         map.gaps.insert(0, before_start);
                     }
@@ -132,23 +146,38 @@ impl History {
 
     /// The range of the chart. Reactive.
     pub(crate) fn axis(self) -> TimeRange {
-        let loaded = self.map.with(|map| map.as_ref().map(|map| TimeRange { from: map.from, to: map.to }));
+        let loaded = self.map.with(|map| {
+            map.as_ref().map(|map| TimeRange {
+                from: map.from,
+                to: map.to,
+            })
+        });
         loaded.unwrap_or_else(|| self.range.get())
     }
 
     /// The gaps in the range of the chart. Reactive.
     pub(crate) fn gaps(self) -> Vec<RecordingGap> {
-        self.map.with(|map| map.as_ref().map(|map| map.gaps.clone()).unwrap_or_default())
+        self.map
+            .with(|map| map.as_ref().map(|map| map.gaps.clone()).unwrap_or_default())
     }
 
     /// Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
-        self.recording_gaps.get().into_iter().find(|gap| gap.contains(at))
+        self.recording_gaps
+            .get()
+            .into_iter()
+            .find(|gap| gap.contains(at))
     }
 
     /// One row of the map. Reactive.
     pub(crate) fn row(self, name: &str) -> Option<ContentionRow> {
-        self.map.with(|map| map.as_ref()?.rows.iter().find(|row| row.name == name).cloned())
+        self.map.with(|map| {
+            map.as_ref()?
+                .rows
+                .iter()
+                .find(|row| row.name == name)
+                .cloned()
+        })
     }
 
     /// The time range of a column, clipped to the present. Reactive.
@@ -157,17 +186,26 @@ impl History {
         self.map.with(|map| {
             let map = map.as_ref()?;
             let from = Timestamp(map.from.0 + index as i64 * map.column_ms as i64);
-            Some(TimeRange { from, to: Timestamp(from.0 + map.column_ms as i64).min(now) })
+            Some(TimeRange {
+                from,
+                to: Timestamp(from.0 + map.column_ms as i64).min(now),
+            })
         })
     }
 
     /// Shows a moment in the past. The browser's history gets one entry, not one for each moment.
     pub(crate) fn open(self, at: Timestamp) {
-        let Some(route) = self.router.route_untracked() else { return };
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
         let is_rewound = route.rewound_to().is_some();
         let at = at.min(untrack(|| self.clock.present()));
         let next = route.with(MOMENT, &at.to_string());
-        if is_rewound { self.router.replace(next) } else { self.router.navigate(next) }
+        if is_rewound {
+            self.router.replace(next)
+        } else {
+            self.router.navigate(next)
+        }
     }
 
     pub(crate) fn open_present(self) {
@@ -176,14 +214,23 @@ impl History {
 
     /// Returns to the present. `false` if the page is live.
     pub(crate) fn leave(self) -> bool {
-        let route = self.router.route_untracked().filter(|route| route.rewound_to().is_some());
-        route.map(|route| self.router.navigate(route.with(MOMENT, ""))).is_some()
+        let route = self
+            .router
+            .route_untracked()
+            .filter(|route| route.rewound_to().is_some());
+        route
+            .map(|route| self.router.navigate(route.with(MOMENT, "")))
+            .is_some()
     }
 
     /// Opens the next or previous change of the open lock, or of any lock.
     pub(crate) fn step(self, forward: bool) {
-        let Some(route) = self.router.route_untracked() else { return };
-        let at = route.rewound_to().unwrap_or_else(|| untrack(|| self.clock.present()));
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
+        let at = route
+            .rewound_to()
+            .unwrap_or_else(|| untrack(|| self.clock.present()));
         spawn_local(async move {
             let lock = match &route.page {
                 Page::Lock(path) => Some(path.as_str()),

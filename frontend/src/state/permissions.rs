@@ -38,14 +38,24 @@ struct CachedPermissions {
 impl Permissions {
     pub(crate) fn new(user: CurrentUser, router: Router) -> Self {
         let (cache, queue, requests_in_flight) = Default::default();
-        Self { user, router, cache, queue, requests_in_flight }
+        Self {
+            user,
+            router,
+            cache,
+            queue,
+            requests_in_flight,
+        }
     }
 
     /// `None` if the action is allowed, and until the server has answered. Reactive.
     pub(crate) fn disabled_reason(self, path: &str, permission: &str) -> Option<String> {
         let response = self.path_permissions(path)?;
         let response = response.read();
-        let found = response.as_ref()?.permissions.iter().find(|known| known.permission == permission)?;
+        let found = response
+            .as_ref()?
+            .permissions
+            .iter()
+            .find(|known| known.permission == permission)?;
         found.because.clone().filter(|_| !found.allowed)
     }
 
@@ -86,12 +96,18 @@ impl Permissions {
         if self.requests_in_flight.get_value() >= MAX_PARALLEL_REQUESTS {
             return;
         }
-        let Some(key) = self.queue.write_value().pop_back() else { return };
+        let Some(key) = self.queue.write_value().pop_back() else {
+            return;
+        };
         self.requests_in_flight.update_value(|count| *count += 1);
         spawn_local(async move {
             let response = api::permissions(&key.0, &key.1).await;
             self.requests_in_flight.update_value(|count| *count -= 1);
-            let signal = self.cache.read_value().get(&key).map(|cached| cached.response.clone());
+            let signal = self
+                .cache
+                .read_value()
+                .get(&key)
+                .map(|cached| cached.response.clone());
             match (signal, response) {
                 (Some(signal), Ok(response)) => signal.set(Some(response)),
                 _ => drop(self.cache.write_value().remove(&key)),

@@ -6,7 +6,9 @@ use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody, Problem};
-use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath};
+use zooscope_protocol::{
+    Action, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath,
+};
 
 use crate::api::{ApiError, ExecuteResponse};
 use crate::browser::after_dialog_closes;
@@ -29,12 +31,19 @@ impl Review {
     /// The state of the target when the plan was made.
     pub(crate) fn current_identity<'a>(&self, plan: &'a Plan) -> Option<&'a ExpectedZnode> {
         let seen = self.seen.as_ref()?;
-        let same = plan.identities.iter().find(|identity| identity.path == seen.path);
+        let same = plan
+            .identities
+            .iter()
+            .find(|identity| identity.path == seen.path);
         same.or_else(|| plan.identities.first().filter(|_| plan.follows_item_data()))
     }
 
     pub(crate) fn target_path(&self) -> &ZnodePath {
-        self.seen.as_ref().map(|seen| &seen.path).or_else(|| self.action.path()).unwrap_or(&self.subject)
+        self.seen
+            .as_ref()
+            .map(|seen| &seen.path)
+            .or_else(|| self.action.path())
+            .unwrap_or(&self.subject)
     }
 
     pub(crate) fn title(&self) -> String {
@@ -53,8 +62,15 @@ impl Review {
     }
 
     pub(crate) fn other_identities(&self, plan: &Plan) -> Vec<ExpectedZnode> {
-        let seen = self.current_identity(plan).or(self.seen.as_ref()).map(|seen| &seen.path);
-        plan.identities.iter().filter(|identity| Some(&identity.path) != seen).cloned().collect()
+        let seen = self
+            .current_identity(plan)
+            .or(self.seen.as_ref())
+            .map(|seen| &seen.path);
+        plan.identities
+            .iter()
+            .filter(|identity| Some(&identity.path) != seen)
+            .cloned()
+            .collect()
     }
 }
 
@@ -94,7 +110,12 @@ impl Stage {
 }
 
 pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Review>) {
-    let Some(Review { cluster, action, .. }) = review.try_get_value() else { return };
+    let Some(Review {
+        cluster, action, ..
+    }) = review.try_get_value()
+    else {
+        return;
+    };
     let response = api::plan(&cluster, &action).await;
     // The dialog may be closed or in another state now.
     let _ = stage.try_update(|stage| {
@@ -107,7 +128,9 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
                 Stage::Ready(plan)
             }
             // Connection problems say nothing about the plan.
-            (Stage::Ready(_) | Stage::Changed(..), Err(error)) if error.is_connection_problem() => return,
+            (Stage::Ready(_) | Stage::Changed(..), Err(error)) if error.is_connection_problem() => {
+                return;
+            }
             (Stage::Ready(shown) | Stage::Changed(shown, _), response) => {
                 Stage::Changed(shown.clone(), response)
             }
@@ -138,7 +161,13 @@ pub(crate) struct Reviews {
 
 impl Reviews {
     pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts, user: CurrentUser) -> Self {
-        let reviews = Self { open: RwSignal::new(None), progress: RwSignal::default(), router, toasts, user };
+        let reviews = Self {
+            open: RwSignal::new(None),
+            progress: RwSignal::default(),
+            router,
+            toasts,
+            user,
+        };
         // Clear the progress when the mirror shows the change.
         Effect::new(move || {
             let is_visible = |cluster: &str, progress: &Progress| match progress {
@@ -146,8 +175,13 @@ impl Reviews {
                 Progress::Sent => false,
             };
             let all = reviews.progress;
-            if all.read().iter().any(|((cluster, _), progress)| is_visible(cluster, progress)) {
-                all.write().retain(|(cluster, _), progress| !is_visible(cluster, progress));
+            if all
+                .read()
+                .iter()
+                .any(|((cluster, _), progress)| is_visible(cluster, progress))
+            {
+                all.write()
+                    .retain(|(cluster, _), progress| !is_visible(cluster, progress));
             }
         });
         reviews
@@ -155,14 +189,33 @@ impl Reviews {
 
     /// Opens the review dialog for an action on the current cluster.
     pub(crate) fn start(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
-        let Some(route) = self.router.route_untracked() else { return };
-        self.open.set(Some(Review { cluster: route.cluster, action, subject, seen }));
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
+        self.open.set(Some(Review {
+            cluster: route.cluster,
+            action,
+            subject,
+            seen,
+        }));
     }
 
     /// Like [`Self::start`], but waits until the current dialog has closed.
-    pub(crate) fn start_next(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
-        let Some(route) = self.router.route_untracked() else { return };
-        let review = Review { cluster: route.cluster, action, subject, seen };
+    pub(crate) fn start_next(
+        self,
+        subject: ZnodePath,
+        action: Action,
+        seen: Option<ExpectedZnode>,
+    ) {
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
+        let review = Review {
+            cluster: route.cluster,
+            action,
+            subject,
+            seen,
+        };
         after_dialog_closes(move || self.open.set(Some(review)));
     }
 
@@ -170,15 +223,29 @@ impl Reviews {
     pub(crate) fn resume(self, request: &ApprovalBody) {
         let plan = &request.plan;
         let target = plan.action.path();
-        let seen = plan.identities.iter().find(|identity| Some(&identity.path) == target);
-        let seen = plan.action.target().and(seen.or(plan.identities.first())).cloned();
+        let seen = plan
+            .identities
+            .iter()
+            .find(|identity| Some(&identity.path) == target);
+        let seen = plan
+            .action
+            .target()
+            .and(seen.or(plan.identities.first()))
+            .cloned();
         let (cluster, subject) = (request.cluster.clone(), plan.subject.clone());
-        self.open.set(Some(Review { cluster, subject, action: plan.action.clone(), seen }));
+        self.open.set(Some(Review {
+            cluster,
+            subject,
+            action: plan.action.clone(),
+            seen,
+        }));
     }
 
     /// Executes the plan of `stage`. Shows the result in a toast if the dialog was closed.
     pub(crate) fn execute(self, review: Review, stage: RwSignal<Stage>, request: ExecuteRequest) {
-        let Some(plan) = stage.read_untracked().plan().cloned() else { return };
+        let Some(plan) = stage.read_untracked().plan().cloned() else {
+            return;
+        };
         let is_retry = matches!(*stage.read_untracked(), Stage::ResultUnknown(..));
         stage.set(Stage::Working(plan.clone()));
         let key = (review.cluster.clone(), review.target_path().clone());
@@ -193,8 +260,15 @@ impl Reviews {
                 Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
-            if let Stage::Finished(ExecutionResult { outcome: Outcome::Done, revision, .. }) = next {
-                self.progress.write().insert(key, Progress::WaitingForMirror(revision));
+            if let Stage::Finished(ExecutionResult {
+                outcome: Outcome::Done,
+                revision,
+                ..
+            }) = next
+            {
+                self.progress
+                    .write()
+                    .insert(key, Progress::WaitingForMirror(revision));
             } else {
                 self.progress.write().remove(&key);
             }
@@ -208,26 +282,38 @@ impl Reviews {
         let (action, target) = (review.action.name(), review.target_name());
         let (unchanged, unknown) = ("Nothing was changed", "Result unknown");
         let (title, body) = match stage {
-            Stage::Finished(ExecutionResult { outcome, refusal, .. }) => match outcome {
+            Stage::Finished(ExecutionResult {
+                outcome, refusal, ..
+            }) => match outcome {
                 Outcome::Done => {
-                    return self.toasts.show_success(text::result_message(action, &target));
+                    return self
+                        .toasts
+                        .show_success(text::result_message(action, &target));
                 }
-                Outcome::Refused => (unchanged, refusal.map(|refusal| refusal.detail).unwrap_or_default()),
+                Outcome::Refused => (
+                    unchanged,
+                    refusal.map(|refusal| refusal.detail).unwrap_or_default(),
+                ),
                 Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),
             },
             Stage::ResultUnknown(_, error) => (unknown, error.message()),
-            Stage::NotExecuted(_, error) | Stage::Changed(_, Err(error)) => (unchanged, error.message()),
-            Stage::Changed(..) => (unchanged, text::CHANGED_BODY.to_owned()),
-            Stage::StepUpRequired(_) => {
-                (unchanged, "Confirm your identity to execute the action.".to_owned())
+            Stage::NotExecuted(_, error) | Stage::Changed(_, Err(error)) => {
+                (unchanged, error.message())
             }
+            Stage::Changed(..) => (unchanged, text::CHANGED_BODY.to_owned()),
+            Stage::StepUpRequired(_) => (
+                unchanged,
+                "Confirm your identity to execute the action.".to_owned(),
+            ),
             _ => return,
         };
-        self.toasts.show_message(Level::Warn, format!("{action} {target}: {title}. {body}"));
+        self.toasts
+            .show_message(Level::Warn, format!("{action} {target}: {title}. {body}"));
     }
 
     pub(crate) fn is_in_progress(self, target: ZnodePath) -> bool {
-        self.progress.with(|all| !all.is_empty() && all.contains_key(&(self.router.cluster(), target)))
+        self.progress
+            .with(|all| !all.is_empty() && all.contains_key(&(self.router.cluster(), target)))
     }
 }
 
@@ -236,7 +322,13 @@ fn stage_after_problem(plan: PlanBody, mut problem: Box<Problem>, is_retry: bool
     match (problem.code, problem.plan.clone()) {
         (RefusalCode::PlanChanged, Some(new)) => {
             let requirements = plan.requirements.clone();
-            Stage::Changed(plan, Ok(PlanBody { plan: *new, requirements }))
+            Stage::Changed(
+                plan,
+                Ok(PlanBody {
+                    plan: *new,
+                    requirements,
+                }),
+            )
         }
         (RefusalCode::StepUp, _) => Stage::StepUpRequired(plan),
         // The first request is still running. Only its idempotency key is safe to use.

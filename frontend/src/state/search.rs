@@ -42,7 +42,11 @@ struct Budget {
 
 impl Budget {
     fn new(matches: usize) -> Self {
-        Self { matches, znodes: 10_000, bytes: 256 * 1024 * 1024 }
+        Self {
+            matches,
+            znodes: 10_000,
+            bytes: 256 * 1024 * 1024,
+        }
     }
 
     /// `None` if nothing is left after a page.
@@ -57,7 +61,10 @@ impl Budget {
 }
 
 impl ZnodeSearch {
-    pub(crate) fn follow(query: impl Fn() -> (String, String) + Send + Sync + 'static, limit: usize) -> Self {
+    pub(crate) fn follow(
+        query: impl Fn() -> (String, String) + Send + Sync + 'static,
+        limit: usize,
+    ) -> Self {
         let search = Self {
             query: Memo::new(move |_| query()),
             limit,
@@ -107,10 +114,13 @@ impl ZnodeSearch {
 
     fn load(self, run: u32, after: Option<ZnodePath>, budget: Budget) {
         let is_current = move || self.run.try_get_value() == Some(run);
-        let Some((cluster, text)) = self.query.try_get_untracked().filter(|_| is_current()) else { return };
+        let Some((cluster, text)) = self.query.try_get_untracked().filter(|_| is_current()) else {
+            return;
+        };
         let all_data = self.all_data.get_untracked();
         spawn_local(async move {
-            let response = api::search(&cluster, &text, all_data, after.as_ref(), budget.matches).await;
+            let response =
+                api::search(&cluster, &text, all_data, after.as_ref(), budget.matches).await;
             if !is_current() {
                 return;
             }

@@ -15,12 +15,12 @@ use web_sys::{Event, MessageEvent, WebSocket};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::view::{
-    ChildList, FindingList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList, SessionDetail,
-    SessionList, WaitGraph,
+    ChildList, FindingList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList,
+    SessionDetail, SessionList, WaitGraph,
 };
 use zooscope_protocol::{
-    ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame, SubscriptionId, Timestamp,
-    View,
+    ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame, SubscriptionId,
+    Timestamp, View,
 };
 
 use crate::api;
@@ -98,9 +98,16 @@ impl Stream {
     /// One connection serves all clusters. `cluster` only completes the URL.
     pub(crate) fn connect(self, cluster: &str) {
         let location = window().location();
-        let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") { "wss" } else { "ws" };
+        let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") {
+            "wss"
+        } else {
+            "ws"
+        };
         let host = location.host().unwrap_or_default();
-        let url = format!("{scheme}://{host}{}/stream", site_url(&api::cluster_url(cluster)));
+        let url = format!(
+            "{scheme}://{host}{}/stream",
+            site_url(&api::cluster_url(cluster))
+        );
         if self.inner.with_value(|inner| inner.url.set(url).is_ok()) {
             self.open_socket();
             self.watch_network();
@@ -108,10 +115,18 @@ impl Stream {
     }
 
     /// `at` is a moment in the past.
-    pub(crate) fn subscribe(self, cluster: &str, view: View, at: Option<Timestamp>) -> SubscriptionId {
+    pub(crate) fn subscribe(
+        self,
+        cluster: &str,
+        view: View,
+        at: Option<Timestamp>,
+    ) -> SubscriptionId {
         self.inner.with_value(|inner| {
             let (id, frame) = inner.replica.borrow_mut().subscribe(cluster, view, at);
-            inner.subscriptions.borrow_mut().insert(id, SubscriptionSignals::default());
+            inner
+                .subscriptions
+                .borrow_mut()
+                .insert(id, SubscriptionSignals::default());
             inner.send(&frame);
             id
         })
@@ -131,7 +146,8 @@ impl Stream {
         if let Some(signals) = self.signals(id) {
             signals.changed.track();
         }
-        self.inner.with_value(|inner| read(inner.replica.borrow().content(id)))
+        self.inner
+            .with_value(|inner| read(inner.replica.borrow().content(id)))
     }
 
     pub(crate) fn refusal(self, id: SubscriptionId) -> Option<String> {
@@ -139,7 +155,8 @@ impl Stream {
     }
 
     fn signals(self, id: SubscriptionId) -> Option<SubscriptionSignals> {
-        self.inner.with_value(|inner| inner.subscriptions.borrow().get(&id).cloned())
+        self.inner
+            .with_value(|inner| inner.subscriptions.borrow().get(&id).cloned())
     }
 
     pub(crate) fn has_content(self, id: SubscriptionId) -> bool {
@@ -152,14 +169,22 @@ impl Stream {
     }
 
     pub(crate) fn heartbeat(self, cluster: &str) -> Option<ClusterHeartbeat> {
-        let at = self.server.read().as_ref()?.clusters.iter().position(|name| name == cluster)?;
-        self.heartbeats.with(|(heartbeats, _)| heartbeats.get(at).copied())
+        let at = self
+            .server
+            .read()
+            .as_ref()?
+            .clusters
+            .iter()
+            .position(|name| name == cluster)?;
+        self.heartbeats
+            .with(|(heartbeats, _)| heartbeats.get(at).copied())
     }
 
     /// Milliseconds since the last heartbeat. Reactive.
     pub(crate) fn ms_since_heartbeat(self) -> u64 {
         self.clock.present();
-        self.heartbeats.with(|(_, received_at)| u64::try_from(browser_time_ms() - received_at).unwrap_or(0))
+        self.heartbeats
+            .with(|(_, received_at)| u64::try_from(browser_time_ms() - received_at).unwrap_or(0))
     }
 
     /// By the server's clock. Reactive.
@@ -168,7 +193,9 @@ impl Stream {
     }
 
     pub(crate) fn revision(self, cluster: &str) -> RevisionId {
-        self.heartbeat(cluster).map(|heartbeat| heartbeat.revision).unwrap_or_default()
+        self.heartbeat(cluster)
+            .map(|heartbeat| heartbeat.revision)
+            .unwrap_or_default()
     }
 
     fn open_socket(self) {
@@ -177,7 +204,9 @@ impl Stream {
             inner.last_event_at.set(js_sys::Date::now());
             let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
             socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
-            let listener = inner.listener.get_or_init(|| Closure::new(move |event| self.handle(&event)));
+            let listener = inner
+                .listener
+                .get_or_init(|| Closure::new(move |event| self.handle(&event)));
             set_listener(&socket, Some(listener.as_ref().unchecked_ref()));
             inner.socket.replace(Some(socket));
             Some(())
@@ -188,13 +217,20 @@ impl Stream {
     }
 
     fn handle(self, event: &Event) {
-        self.inner.with_value(|inner| inner.last_event_at.set(js_sys::Date::now()));
+        self.inner
+            .with_value(|inner| inner.last_event_at.set(js_sys::Date::now()));
         match event.type_().as_str() {
             "open" => self.inner.with_value(|inner| {
-                inner.replica.borrow().subscribe_frames().iter().for_each(|frame| inner.send(frame));
+                inner
+                    .replica
+                    .borrow()
+                    .subscribe_frames()
+                    .iter()
+                    .for_each(|frame| inner.send(frame));
             }),
             "message" => {
-                let bytes = js_sys::Uint8Array::new(&event.unchecked_ref::<MessageEvent>().data()).to_vec();
+                let bytes =
+                    js_sys::Uint8Array::new(&event.unchecked_ref::<MessageEvent>().data()).to_vec();
                 match postcard::from_bytes(&bytes) {
                     Ok(frame) => self.receive(frame),
                     // The server has another version. Reloading the page helps.
@@ -208,29 +244,45 @@ impl Stream {
     fn handle_loss(self) {
         let attempt = self.inner.with_value(|inner| {
             inner.close_socket();
-            inner.failed_attempts.replace(inner.failed_attempts.get().saturating_add(1))
+            inner
+                .failed_attempts
+                .replace(inner.failed_attempts.get().saturating_add(1))
         });
         let is_online = window().navigator().on_line();
-        self.set_state(if is_online { ConnectionState::Lost } else { ConnectionState::Offline });
-        self.connection_losses.update(|count| *count = count.wrapping_add(1));
+        self.set_state(if is_online {
+            ConnectionState::Lost
+        } else {
+            ConnectionState::Offline
+        });
+        self.connection_losses
+            .update(|count| *count = count.wrapping_add(1));
         self.retry_after(reconnect_delay_ms(attempt, js_sys::Math::random()));
     }
 
     fn set_state(self, state: ConnectionState) {
-        self.connection.maybe_update(|current| std::mem::replace(current, state) != state);
+        self.connection
+            .maybe_update(|current| std::mem::replace(current, state) != state);
     }
 
     fn retry_after(self, millis: u32) {
-        let timer = set_timeout_with_handle(move || self.open_socket(), Duration::from_millis(millis.into()));
-        if let Some(previous) = self.inner.with_value(|inner| inner.retry.replace(timer.ok())) {
+        let timer = set_timeout_with_handle(
+            move || self.open_socket(),
+            Duration::from_millis(millis.into()),
+        );
+        if let Some(previous) = self
+            .inner
+            .with_value(|inner| inner.retry.replace(timer.ok()))
+        {
             previous.clear();
         }
     }
 
     /// Reconnects when the network or the page comes back, and detects silence.
     fn watch_network(self) {
-        let ready_state =
-            move || self.inner.with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state));
+        let ready_state = move || {
+            self.inner
+                .with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state))
+        };
         let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
         let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
         let _ = window_event_listener(leptos::ev::visibilitychange, move |_| {
@@ -239,7 +291,8 @@ impl Stream {
             }
         });
         let detect_silence = move || {
-            let silence = js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
+            let silence =
+                js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
             // Browsers throttle timers of hidden pages.
             if silence > SILENCE_TIMEOUT_MS && !document().hidden() && ready_state().is_some() {
                 self.handle_loss();
@@ -250,7 +303,9 @@ impl Stream {
 
     fn receive(self, frame: ServerFrame) {
         self.set_state(ConnectionState::Open);
-        let received = self.inner.with_value(|inner| inner.replica.borrow_mut().receive(frame));
+        let received = self
+            .inner
+            .with_value(|inner| inner.replica.borrow_mut().receive(frame));
         match received {
             FrameOutcome::Changed(id) => self.mark_changed(id),
             FrameOutcome::Resubscribe(frame) => {
@@ -259,26 +314,47 @@ impl Stream {
                 }
                 self.send(&frame);
             }
-            FrameOutcome::Other(ServerFrame::Hello { version, at, clusters, read_only }) => {
+            FrameOutcome::Other(ServerFrame::Hello {
+                version,
+                at,
+                clusters,
+                read_only,
+            }) => {
                 self.clock.synchronize(at);
-                let server = Some(ServerInfo { version, clusters, read_only });
-                self.server.maybe_update(|current| std::mem::replace(current, server.clone()) != server);
+                let server = Some(ServerInfo {
+                    version,
+                    clusters,
+                    read_only,
+                });
+                self.server
+                    .maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }
-            FrameOutcome::Other(ServerFrame::Heartbeat { at, clusters, notice }) => {
+            FrameOutcome::Other(ServerFrame::Heartbeat {
+                at,
+                clusters,
+                notice,
+            }) => {
                 // Only a heartbeat proves that the connection works.
                 self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
                 self.heartbeats.set((clusters, browser_time_ms()));
-                self.permissions_version.maybe_update(|current| std::mem::replace(current, notice) != notice);
+                self.permissions_version
+                    .maybe_update(|current| std::mem::replace(current, notice) != notice);
             }
-            FrameOutcome::Other(ServerFrame::Refused { id: Some(id), detail, .. }) => {
+            FrameOutcome::Other(ServerFrame::Refused {
+                id: Some(id),
+                detail,
+                ..
+            }) => {
                 if let Some(signals) = self.signals(id) {
                     signals.refusal.set(Some(detail));
                 }
             }
             // After `Bye` the server closes the socket, which starts a reconnect.
-            FrameOutcome::Other(ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. }) => {}
+            FrameOutcome::Other(
+                ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. },
+            ) => {}
             // The replica handles frames with content.
             FrameOutcome::Other(ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }) => {}
             FrameOutcome::Ignored => {}
@@ -303,7 +379,12 @@ impl Stream {
         let changed: Vec<SubscriptionSignals> = self.inner.with_value(|inner| {
             inner.frame_requested.set(false);
             let signals = inner.subscriptions.borrow();
-            inner.changed.borrow_mut().drain().filter_map(|id| signals.get(&id).cloned()).collect()
+            inner
+                .changed
+                .borrow_mut()
+                .drain()
+                .filter_map(|id| signals.get(&id).cloned())
+                .collect()
         });
         for signals in changed {
             signals.changed.notify();
@@ -387,11 +468,16 @@ pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
 /// The recorded past has locks, queues and sessions. Other views always show the present.
 fn has_past(view: &View) -> bool {
-    !matches!(view, View::Status | View::Children(_) | View::Node { .. } | View::Journal { .. })
+    !matches!(
+        view,
+        View::Status | View::Children(_) | View::Node { .. } | View::Journal { .. }
+    )
 }
 
 /// Like [`use_cluster_view`], for the cluster of the page.
-pub(crate) fn use_view<V: Into<Option<View>>>(view: impl Fn() -> V + Send + Sync + 'static) -> ViewHandle {
+pub(crate) fn use_view<V: Into<Option<View>>>(
+    view: impl Fn() -> V + Send + Sync + 'static,
+) -> ViewHandle {
     let router = expect_context::<Router>();
     use_cluster_view(move || Some((router.route()?.cluster, view().into()?)))
 }
@@ -403,15 +489,25 @@ pub(crate) fn use_cluster_view(
 ) -> ViewHandle {
     let stream = expect_context::<Stream>();
     let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
-    let handle =
-        ViewHandle { stream, shown_id: RwSignal::new(None), requested_id: RwSignal::new(None), unavailable };
+    let handle = ViewHandle {
+        stream,
+        shown_id: RwSignal::new(None),
+        requested_id: RwSignal::new(None),
+        unavailable,
+    };
     let wanted = Memo::new(move |_| {
         let (cluster, view) = view()?;
-        let at = if has_past(&view) { stream.clock.moment.get() } else { None };
+        let at = if has_past(&view) {
+            stream.clock.moment.get()
+        } else {
+            None
+        };
         Some((cluster, view, at))
     });
     Effect::new(move || {
-        let next = wanted.get().map(|(cluster, view, at)| stream.subscribe(&cluster, view, at));
+        let next = wanted
+            .get()
+            .map(|(cluster, view, at)| stream.subscribe(&cluster, view, at));
         let previous = handle.requested_id.get_untracked();
         handle.requested_id.set(next);
         // End requests that were never shown. The visible one ends when its successor has content.
@@ -434,7 +530,10 @@ pub(crate) fn use_cluster_view(
     on_cleanup(move || {
         let shown = handle.shown_id.try_get_untracked().flatten();
         let requested = handle.requested_id.try_get_untracked().flatten();
-        for id in shown.into_iter().chain(requested.filter(|requested| Some(*requested) != shown)) {
+        for id in shown
+            .into_iter()
+            .chain(requested.filter(|requested| Some(*requested) != shown))
+        {
             stream.unsubscribe(id);
         }
     });
@@ -467,18 +566,24 @@ impl ViewHandle {
         let shown = self.shown_id.get()?;
         self.stream.inner.with_value(|inner| {
             let replica = inner.replica.borrow();
-            replica.view(shown).map(|(cluster, view)| (cluster.to_owned(), view.clone().with_limit(0)))
+            replica
+                .view(shown)
+                .map(|(cluster, view)| (cluster.to_owned(), view.clone().with_limit(0)))
         })
     }
 
     pub(crate) fn refusal(self) -> Option<String> {
-        self.requested_id.get().and_then(|id| self.stream.refusal(id))
+        self.requested_id
+            .get()
+            .and_then(|id| self.stream.refusal(id))
     }
 
     /// Whether there is content to show. Lists are empty until the first scan has finished, which must not look like
     /// an empty cluster. Reactive.
     pub(crate) fn is_ready(self) -> bool {
-        !self.unavailable.is_some_and(|unavailable| unavailable.get())
+        !self
+            .unavailable
+            .is_some_and(|unavailable| unavailable.get())
             && self.with(|content| content.is_some())
     }
 }

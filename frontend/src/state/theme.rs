@@ -29,7 +29,10 @@ impl Theme {
     }
 
     fn load() -> Self {
-        match storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten()).as_deref() {
+        match storage()
+            .and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten())
+            .as_deref()
+        {
             Some("dark") => Self::Dark,
             Some("light") => Self::Light,
             _ => Self::System,

@@ -45,7 +45,12 @@ impl Toasts {
         let id = self.next.get_value();
         self.next.set_value(id.wrapping_add(1));
         self.shown.update(|shown| {
-            shown.push(Toast { id, level, message, action });
+            shown.push(Toast {
+                id,
+                level,
+                message,
+                action,
+            });
             let excess = shown.len().saturating_sub(MAX_TOASTS);
             shown.drain(..excess);
         });
@@ -56,6 +61,7 @@ impl Toasts {
     }
 
     pub(crate) fn dismiss(self, id: u32) {
-        self.shown.update(|shown| shown.retain(|toast| toast.id != id));
+        self.shown
+            .update(|shown| shown.retain(|toast| toast.id != id));
     }
 }

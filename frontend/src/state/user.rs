@@ -100,7 +100,9 @@ impl CurrentUser {
     pub(crate) fn ms_since_step_up(self) -> Option<u64> {
         self.clock.present();
         let since = u64::try_from(browser_time_ms() - self.received_at.get()).unwrap_or(0);
-        self.with(|session| session.proved_ms).flatten().map(|ms| ms.saturating_add(since))
+        self.with(|session| session.proved_ms)
+            .flatten()
+            .map(|ms| ms.saturating_add(since))
     }
 
     /// Changes when permissions may have changed. Reactive.
@@ -112,34 +114,47 @@ impl CurrentUser {
     pub(crate) fn approvals(self) -> Option<Result<Vec<ApprovalBody>, ApiError>> {
         let now = self.clock.present();
         self.approvals.with(|requests| match requests {
-            Some(Ok(requests)) => {
-                Some(Ok(requests.iter().filter(|request| request.expires > now).cloned().collect()))
-            }
+            Some(Ok(requests)) => Some(Ok(requests
+                .iter()
+                .filter(|request| request.expires > now)
+                .cloned()
+                .collect())),
             other => other.clone(),
         })
     }
 
     pub(crate) fn is_own_request(self, request: &ApprovalBody) -> bool {
-        self.with(|session| session.subject == request.requested_by_subject).unwrap_or(false)
+        self.with(|session| session.subject == request.requested_by_subject)
+            .unwrap_or(false)
     }
 
     pub(crate) fn own_requests_for_plan(self, cluster: &str, digest: &str) -> Vec<ApprovalBody> {
-        let Some(Ok(mut requests)) = self.approvals() else { return Vec::new() };
+        let Some(Ok(mut requests)) = self.approvals() else {
+            return Vec::new();
+        };
         requests.retain(|request| {
-            request.cluster == cluster && request.plan.digest == digest && self.is_own_request(request)
+            request.cluster == cluster
+                && request.plan.digest == digest
+                && self.is_own_request(request)
         });
         requests
     }
 
     /// Requests of others that the user may decide, and own ones that were approved. Reactive.
     pub(crate) fn pending_count(self) -> usize {
-        let Some(Ok(requests)) = self.approvals() else { return 0 };
+        let Some(Ok(requests)) = self.approvals() else {
+            return 0;
+        };
         let approver = self.with(|session| session.approver).unwrap_or(false);
         let is_pending = |request: &&ApprovalBody| match request.state {
             ApprovalState::Waiting => approver && !self.is_own_request(request),
             ApprovalState::Approved => self.is_own_request(request),
             ApprovalState::Rejected => false,
         };
-        requests.iter().filter(|request| !request.changed).filter(is_pending).count()
+        requests
+            .iter()
+            .filter(|request| !request.changed)
+            .filter(is_pending)
+            .count()
     }
 }

@@ -48,14 +48,16 @@ pub fn request_title(name: &str) -> &'static str {
 }
 
 pub fn is_destructive(name: &str) -> bool {
-    matches!(name, "release" | "evict" | "cure" | "delete" | "delete_tree" | "batch")
+    matches!(
+        name,
+        "release" | "evict" | "cure" | "delete" | "delete_tree" | "batch"
+    )
 }
 
 // Asking a holder to release.
 pub const WAITING_FOR_HOLDER: &str =
     "The holder has been asked. Waiting up to ten seconds for it to release the lock.";
-pub const STILL_HOLDS: &str =
-    "The holder still has the lock after ten seconds. Stop its client, or release the lock by force.";
+pub const STILL_HOLDS: &str = "The holder still has the lock after ten seconds. Stop its client, or release the lock by force.";
 
 pub fn remedy_title(kind: RemedyKind) -> &'static str {
     match kind {
@@ -77,8 +79,16 @@ pub fn holders_without_remedies(count: usize) -> String {
 /// Turns a reason into a full sentence.
 pub fn as_sentence(reason: &str) -> String {
     let mut characters = reason.chars();
-    let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();
-    let end = if reason.is_empty() || reason.ends_with('.') { "" } else { "." };
+    let first: String = characters
+        .next()
+        .into_iter()
+        .flat_map(char::to_uppercase)
+        .collect();
+    let end = if reason.is_empty() || reason.ends_with('.') {
+        ""
+    } else {
+        "."
+    };
     format!("{first}{}{end}", characters.as_str())
 }
 
@@ -101,7 +111,8 @@ pub const NO_DEAD_LETTERS_BODY: &str =
 // Bulk actions.
 pub const BULK_JOB_UNKNOWN: &str =
     "The console has restarted and no longer tracks this job. See the audit log for the results.";
-pub const BULK_START_UNKNOWN: &str = "The action may have started. It is safe to retry: it never runs twice.";
+pub const BULK_START_UNKNOWN: &str =
+    "The action may have started. It is safe to retry: it never runs twice.";
 
 pub fn searched_items(shown: usize, depth: u32) -> String {
     format!(
@@ -113,9 +124,15 @@ pub fn searched_items(shown: usize, depth: u32) -> String {
 
 pub fn bulk_title(action: &BulkAction) -> &'static str {
     match action {
-        BulkAction::Requeue { not_before: Some(Due::Now), .. } => "Make items available now in",
+        BulkAction::Requeue {
+            not_before: Some(Due::Now),
+            ..
+        } => "Make items available now in",
         BulkAction::Requeue { .. } => "Requeue items of",
-        BulkAction::GiveBack { to: ReturnPosition::Tail, .. } => "Return items to the end of",
+        BulkAction::GiveBack {
+            to: ReturnPosition::Tail,
+            ..
+        } => "Return items to the end of",
         BulkAction::GiveBack { .. } => "Return items to",
         BulkAction::DeadLetter {} => "Set aside items of",
         BulkAction::Replay {} => "Put back items of",
@@ -159,10 +176,16 @@ pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
 }
 
 pub fn bulk_toast(progress: &BulkProgress) -> String {
-    let (done, count) = (format_number(u64::from(progress.done)), format_number(u64::from(progress.count)));
+    let (done, count) = (
+        format_number(u64::from(progress.done)),
+        format_number(u64::from(progress.count)),
+    );
     let title = format!("{} {}", bulk_title(&progress.action), progress.subject);
     if progress.is_finished() {
-        format!("{title}: {}, {done} of {count} done", bulk_state(progress.state))
+        format!(
+            "{title}: {}, {done} of {count} done",
+            bulk_state(progress.state)
+        )
     } else {
         format!("{title}: {}", bulk_state(progress.state))
     }
@@ -233,7 +256,10 @@ mod tests {
     #[test]
     fn reason_becomes_a_sentence() {
         assert_eq!(as_sentence("its znode has data"), "Its znode has data.");
-        assert_eq!(as_sentence("`0` is in the way. Remove it."), "`0` is in the way. Remove it.");
+        assert_eq!(
+            as_sentence("`0` is in the way. Remove it."),
+            "`0` is in the way. Remove it."
+        );
         assert_eq!(as_sentence(""), "");
     }
 }

@@ -7,25 +7,33 @@ use crate::format::{format_duration, format_number, format_timestamp};
 use crate::text::{and_more, many};
 use crate::timeline::{LockMoment, TimeRange, WorstHold};
 
-pub const PAST_ACTIONS: &str = "Actions are disabled in the past. Press L to return to the present.";
+pub const PAST_ACTIONS: &str =
+    "Actions are disabled in the past. Press L to return to the present.";
 pub const NOTHING_RECORDED: &str = "The recording starts later.";
 pub const ITEMS_NOT_RECORDED: &str = "The history has the length of each queue, but not its items.";
 pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.";
 pub const MAP_KEYS: &str = "Use the arrow keys to move, and Enter to open a time.";
 pub const TIMELINE_KEYS: &str =
     "Use the arrow keys to move, plus and minus to zoom, and Enter to open the selected time.";
-pub const NO_INCIDENTS_BODY: &str =
-    "Problems that last longer than ten seconds appear here, with their time and the affected sessions.";
+pub const NO_INCIDENTS_BODY: &str = "Problems that last longer than ten seconds appear here, with their time and the affected sessions.";
 pub const NO_CONTENDERS_BODY: &str = "No client held or awaited this lock in this time.";
 
 pub fn no_further_change(forward: bool) -> &'static str {
-    if forward { "There is no later change." } else { "There is no earlier change." }
+    if forward {
+        "There is no later change."
+    } else {
+        "There is no earlier change."
+    }
 }
 
 /// `today, 7h 02m ago` or `2026-03-04, 2d 05h ago`
 pub fn day_and_age(at: Timestamp, now: Timestamp, offset_minutes: i64) -> String {
     let day = |at: Timestamp| format_timestamp(at.0, offset_minutes)[..10].to_owned();
-    let day = if day(at) == day(now) { "today".to_owned() } else { day(at) };
+    let day = if day(at) == day(now) {
+        "today".to_owned()
+    } else {
+        day(at)
+    };
     format!("{day}, {} ago", format_duration(at.millis_until(now)))
 }
 
@@ -52,7 +60,10 @@ pub fn round_duration(millis: u64) -> String {
 pub fn blocked_time(millis: u64) -> String {
     match millis {
         0 => "No client was blocked.".to_owned(),
-        _ => format!("Clients were blocked for {} in total.", format_duration(millis)),
+        _ => format!(
+            "Clients were blocked for {} in total.",
+            format_duration(millis)
+        ),
     }
 }
 
@@ -60,7 +71,10 @@ pub fn worst_hold(hold: &WorstHold) -> String {
     let length = format_duration(hold.span.0.millis_until(hold.span.1));
     let clients = many(hold.waiters as u64, "client", "clients");
     let verb = if hold.is_over { "held" } else { "has held" };
-    format!("{} {verb} this lock for {length} while {clients} waited", hold.client)
+    format!(
+        "{} {verb} this lock for {length} while {clients} waited",
+        hold.client
+    )
 }
 
 pub fn contender_end(end: ContenderEnd) -> &'static str {
@@ -73,20 +87,31 @@ pub fn contender_end(end: ContenderEnd) -> &'static str {
 
 /// `None` is a moment without data.
 pub fn lock_moment(moment: Option<&LockMoment>) -> String {
-    let Some(moment) = moment else { return "No data.".to_owned() };
+    let Some(moment) = moment else {
+        return "No data.".to_owned();
+    };
     let held = match moment.holders.as_slice() {
         [] => "The lock is free.".to_owned(),
-        [one] => format!("{one} has held the lock for {}.", format_duration(moment.held_ms)),
+        [one] => format!(
+            "{one} has held the lock for {}.",
+            format_duration(moment.held_ms)
+        ),
         [one, rest @ ..] => {
             let others = and_more(rest.len() as u32);
-            format!("{one} {others} have held the lock for up to {}.", format_duration(moment.held_ms))
+            format!(
+                "{one} {others} have held the lock for up to {}.",
+                format_duration(moment.held_ms)
+            )
         }
     };
     let longest = format_duration(moment.longest_wait_ms);
     match moment.waiters {
         0 => held,
         1 => format!("{held} 1 client has been waiting for {longest}."),
-        count => format!("{held} {} clients wait, the longest for {longest}.", format_number(count as u64)),
+        count => format!(
+            "{held} {} clients wait, the longest for {longest}.",
+            format_number(count as u64)
+        ),
     }
 }
 
@@ -116,7 +141,10 @@ mod tests {
     #[test]
     fn lock_is_described_at_a_moment() {
         assert_eq!(lock_moment(None), "No data.");
-        assert_eq!(lock_moment(Some(&LockMoment::default())), "The lock is free.");
+        assert_eq!(
+            lock_moment(Some(&LockMoment::default())),
+            "The lock is free."
+        );
         let moment = LockMoment {
             holders: vec!["ann".to_owned()],
             held_ms: 210_000,

@@ -5,13 +5,15 @@ use zooscope_protocol::auth::SignInError;
 use zooscope_protocol::{AuthMode, Environment, Role};
 
 // Sign-in.
-pub const SIGN_IN_PROXY_BODY: &str =
-    "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
-pub const SIGN_IN_NONE_BODY: &str = "Everyone on this machine can use the console without signing in.";
+pub const SIGN_IN_PROXY_BODY: &str = "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
+pub const SIGN_IN_NONE_BODY: &str =
+    "Everyone on this machine can use the console without signing in.";
 
 // User menu.
-pub const STEP_UP_BODY: &str = "Some actions require that you have confirmed your identity recently.";
-pub const STEP_UP_PROVIDER_BODY: &str = "Confirm your identity in the new tab, then come back and continue.";
+pub const STEP_UP_BODY: &str =
+    "Some actions require that you have confirmed your identity recently.";
+pub const STEP_UP_PROVIDER_BODY: &str =
+    "Confirm your identity in the new tab, then come back and continue.";
 
 // Sessions.
 pub const SIGN_INS_BODY: &str =
@@ -21,14 +23,13 @@ pub const SIGN_INS_BODY: &str =
 pub const FREEZE_BODY: &str = "Nobody can change any cluster until an administrator resumes actions. All users see your name and reason. Live data continues.";
 
 // Review dialog.
-pub const NEEDS_ANOTHER_BODY: &str =
-    "After an administrator or another approver has approved your request, you can execute the action.";
+pub const NEEDS_ANOTHER_BODY: &str = "After an administrator or another approver has approved your request, you can execute the action.";
 pub const REQUEST_WAITS_BODY: &str = "An administrator or another approver decides. You can close this dialog: the request stays on the Approvals page.";
-pub const REJECTED_REQUEST: &str = "This request was rejected. Change the reason to make a new request.";
+pub const REJECTED_REQUEST: &str =
+    "This request was rejected. Change the reason to make a new request.";
 
 // Approvals.
-pub const NO_APPROVALS_BODY: &str =
-    "Actions that need the approval of a second person appear here. Requests expire after ten minutes.";
+pub const NO_APPROVALS_BODY: &str = "Actions that need the approval of a second person appear here. Requests expire after ten minutes.";
 pub const CHANGED_SINCE_REQUEST: &str =
     "This has changed since the request and cannot be approved. The requester must ask again.";
 
@@ -87,7 +88,11 @@ pub fn environment_hint(environment: &Environment) -> String {
 
 pub fn decision(request: &ApprovalBody) -> Option<String> {
     let by = request.decided_by.as_deref()?;
-    let verb = if request.state == ApprovalState::Rejected { "rejected" } else { "approved" };
+    let verb = if request.state == ApprovalState::Rejected {
+        "rejected"
+    } else {
+        "approved"
+    };
     Some(match &request.decided_why {
         Some(reason) => format!("{by} {verb} it: {reason}"),
         None => format!("{by} {verb} it."),
@@ -95,6 +100,10 @@ pub fn decision(request: &ApprovalBody) -> Option<String> {
 }
 
 pub fn decided_toast(request: &ApprovalBody) -> String {
-    let verb = if request.state == ApprovalState::Rejected { "Rejected" } else { "Approved" };
+    let verb = if request.state == ApprovalState::Rejected {
+        "Rejected"
+    } else {
+        "Approved"
+    };
     format!("{verb} the request of {}", request.requested_by)
 }

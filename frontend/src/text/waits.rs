@@ -20,10 +20,12 @@ pub const NOT_CONNECTED_HINT: &str =
     "This session is not connected to any server. It ends after its timeout.";
 
 // Waits.
-pub const NO_WAITS_BODY: &str = "Clients appear here when they wait for a lock that another client holds.";
+pub const NO_WAITS_BODY: &str =
+    "Clients appear here when they wait for a lock that another client holds.";
 pub const GRAPH_KEYS: &str =
     "Use the arrow keys to move, Enter to select, plus and minus to zoom, and 0 to fit.";
-pub const ROOT_BLOCKER_HINT: &str = "Blocks other clients and waits for no lock itself. Start here.";
+pub const ROOT_BLOCKER_HINT: &str =
+    "Blocks other clients and waits for no lock itself. Start here.";
 
 // Findings.
 pub const NO_FINDINGS_BODY: &str =
@@ -41,7 +43,8 @@ pub const MEMBERS_PRIORITY_HELP: &str =
 pub const UNIQUE_HELP: &str =
     "For example, names that contain a UUID. Otherwise the directory is checked during a release.";
 pub const TRIAL_HINT: &str = "Enter a name, directories and member names to see what matches.";
-pub const CONFIGURED_HINT: &str = "Edit the configuration file and restart the console to change it.";
+pub const CONFIGURED_HINT: &str =
+    "Edit the configuration file and restart the console to change it.";
 
 pub fn source_name(by: SourceKind) -> &'static str {
     match by {
@@ -57,7 +60,11 @@ pub fn blocked_count(count: u32) -> String {
 
 pub fn waiting_and_blocked(blocked: u32, behind: u32) -> String {
     if behind > blocked {
-        format!("{}, {} blocked in total", clients_wait(blocked), format_number(u64::from(behind)))
+        format!(
+            "{}, {} blocked in total",
+            clients_wait(blocked),
+            format_number(u64::from(behind))
+        )
     } else {
         clients_wait(blocked)
     }
@@ -66,7 +73,10 @@ pub fn waiting_and_blocked(blocked: u32, behind: u32) -> String {
 pub fn deadlock_members(names: &[String]) -> String {
     match names {
         [one, two] => format!("{one} and {two} have been waiting for each other for"),
-        _ => format!("{} clients have been waiting for each other for", names.len()),
+        _ => format!(
+            "{} clients have been waiting for each other for",
+            names.len()
+        ),
     }
 }
 
@@ -106,33 +116,61 @@ pub fn finding_count(code: &str, count: u32) -> String {
     let count = u64::from(count);
     let (one, several) = match code {
         "deadlock" => ("deadlock", "deadlocks"),
-        "foreign_child" => ("directory with unexpected children", "directories with unexpected children"),
+        "foreign_child" => (
+            "directory with unexpected children",
+            "directories with unexpected children",
+        ),
         "growing_name" => ("name that keeps growing", "names that keep growing"),
         "held_long" => ("lock held too long", "locks held too long"),
         "herd" => ("thundering herd", "thundering herds"),
         "holder_disconnected" => ("disconnected holder", "disconnected holders"),
         "holder_waits" => ("misdetected lock", "misdetected locks"),
         "leaked_contender" => ("leaked contender", "leaked contenders"),
-        "left_over_directories" => {
-            ("location with leftover directories", "locations with leftover directories")
-        }
-        "list_size" => ("directory near the listing limit", "directories near the listing limit"),
-        "never_wakes" => ("waiter that will never wake", "waiters that will never wake"),
+        "left_over_directories" => (
+            "location with leftover directories",
+            "locations with leftover directories",
+        ),
+        "list_size" => (
+            "directory near the listing limit",
+            "directories near the listing limit",
+        ),
+        "never_wakes" => (
+            "waiter that will never wake",
+            "waiters that will never wake",
+        ),
         "no_consumer" => ("queue without consumers", "queues without consumers"),
         "persistent_contender" => ("persistent contender", "persistent contenders"),
         "phantom_waiter" => ("phantom waiter", "phantom waiters"),
         "poison_loop" => ("item that keeps coming back", "items that keep coming back"),
         "possibly_abandoned" => ("possibly abandoned lease", "possibly abandoned leases"),
-        "predecessor_gone" => ("waiter whose predecessor is gone", "waiters whose predecessor is gone"),
-        "self_wait" => ("session that waits for itself", "sessions that wait for themselves"),
-        "sequence_end" => ("sequence number near its limit", "sequence numbers near their limit"),
+        "predecessor_gone" => (
+            "waiter whose predecessor is gone",
+            "waiters whose predecessor is gone",
+        ),
+        "self_wait" => (
+            "session that waits for itself",
+            "sessions that wait for themselves",
+        ),
+        "sequence_end" => (
+            "sequence number near its limit",
+            "sequence numbers near their limit",
+        ),
         "stuck_head" => ("queue with a stuck head", "queues with a stuck head"),
-        "taken_idle" => ("item taken by an idle session", "items taken by idle sessions"),
+        "taken_idle" => (
+            "item taken by an idle session",
+            "items taken by idle sessions",
+        ),
         "taken_long" => ("item taken for too long", "items taken for too long"),
-        "taken_orphan" => ("item taken by a dead session", "items taken by dead sessions"),
+        "taken_orphan" => (
+            "item taken by a dead session",
+            "items taken by dead sessions",
+        ),
         "waiting_long" => ("long wait", "long waits"),
         "zxid_went_back" => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
-        "watches_later" => ("waiter that watches the wrong node", "waiters that watch the wrong node"),
+        "watches_later" => (
+            "waiter that watches the wrong node",
+            "waiters that watch the wrong node",
+        ),
         "wedged_semaphore" => ("wedged semaphore", "wedged semaphores"),
         _ => return format!("{} × {}", format_number(count), code.replace('_', " ")),
     };
@@ -187,12 +225,20 @@ pub const DECLARED_KINDS: [(DeclaredKind, &str, &str); 7] = [
     (DeclaredKind::Election, "election", "leader election"),
     (DeclaredKind::Group, "group", "group"),
     (DeclaredKind::Queue, "queue", "FIFO queue"),
-    (DeclaredKind::PriorityQueue, "priority_queue", "priority queue"),
+    (
+        DeclaredKind::PriorityQueue,
+        "priority_queue",
+        "priority queue",
+    ),
 ];
 
 pub static IDENTITIES: [(IdentityDecoder, &str, &str); 4] = [
     (IdentityDecoder::Utf8, "utf8", "znode data (text)"),
-    (IdentityDecoder::Json(String::new()), "json", "znode data (JSON)"),
+    (
+        IdentityDecoder::Json(String::new()),
+        "json",
+        "znode data (JSON)",
+    ),
     (IdentityDecoder::Hex, "hex", "znode data (hex)"),
     (IdentityDecoder::None, "none", "not available"),
 ];
@@ -202,7 +248,10 @@ pub fn paths_match(paths: u32, recognised: u32) -> String {
     match paths {
         0 => "No path matches".to_owned(),
         _ if recognised == paths => count,
-        _ => format!("{count}, {} with matching members or empty", format_number(u64::from(recognised))),
+        _ => format!(
+            "{count}, {} with matching members or empty",
+            format_number(u64::from(recognised))
+        ),
     }
 }
 
@@ -210,7 +259,10 @@ pub fn trial_members(members: u32, others: u32) -> String {
     let members = many(u64::from(members), "member", "members");
     match others {
         0 => members,
-        _ => format!("{members}, {}", many(u64::from(others), "other child", "other children")),
+        _ => format!(
+            "{members}, {}",
+            many(u64::from(others), "other child", "other children")
+        ),
     }
 }
 
@@ -247,19 +299,30 @@ mod tests {
         assert_eq!(paths_match(0, 0), "No path matches");
         assert_eq!(paths_match(1, 1), "1 path matches");
         assert_eq!(paths_match(3, 3), "3 paths match");
-        assert_eq!(paths_match(3, 1), "3 paths match, 1 with matching members or empty");
+        assert_eq!(
+            paths_match(3, 1),
+            "3 paths match, 1 with matching members or empty"
+        );
     }
 
     #[test]
     fn protected_paths_are_counted() {
-        assert!(protected_matches(1).starts_with("1 match belongs to another system and is protected."));
-        assert!(protected_matches(2).starts_with("2 matches belong to other systems and are protected."));
+        assert!(
+            protected_matches(1).starts_with("1 match belongs to another system and is protected.")
+        );
+        assert!(
+            protected_matches(2)
+                .starts_with("2 matches belong to other systems and are protected.")
+        );
     }
 
     #[test]
     fn total_is_shown_only_if_higher() {
         assert_eq!(waiting_and_blocked(3, 3), "3 clients wait");
-        assert_eq!(waiting_and_blocked(3, 9), "3 clients wait, 9 blocked in total");
+        assert_eq!(
+            waiting_and_blocked(3, 9),
+            "3 clients wait, 9 blocked in total"
+        );
     }
 
     #[test]

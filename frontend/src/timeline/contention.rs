@@ -20,16 +20,30 @@ pub fn heat_shapes(blocked: &[u64], column_ms: u64) -> Vec<Shape> {
     let shape = |(index, class): (usize, &&'static str)| {
         let shown = index + 1;
         let height = shown as f64 / LEVEL_CLASSES.len() as f64;
-        let heights = blocked.iter().map(|blocked| if level(blocked) == shown { height } else { 0.0 });
+        let heights = blocked
+            .iter()
+            .map(|blocked| if level(blocked) == shown { height } else { 0.0 });
         (*class, columns(heights))
     };
-    LEVEL_CLASSES.iter().enumerate().map(shape).filter(|(_, path)| !path.is_empty()).collect()
+    LEVEL_CLASSES
+        .iter()
+        .enumerate()
+        .map(shape)
+        .filter(|(_, path)| !path.is_empty())
+        .collect()
 }
 
 /// The blocked time of all locks. The square root keeps short waits visible.
 pub fn total_shape(blocked: &[u64]) -> Shape {
     let highest = blocked.iter().copied().max().unwrap_or(0).max(1) as f64;
-    ("total", columns(blocked.iter().map(|blocked| (*blocked as f64 / highest).sqrt())))
+    (
+        "total",
+        columns(
+            blocked
+                .iter()
+                .map(|blocked| (*blocked as f64 / highest).sqrt()),
+        ),
+    )
 }
 
 #[cfg(test)]
@@ -39,7 +53,10 @@ mod tests {
     #[test]
     fn level_is_average_number_of_waiting_clients() {
         let classes = |blocked: u64| -> Vec<&str> {
-            heat_shapes(&[blocked], 60_000).into_iter().map(|(class, _)| class).collect()
+            heat_shapes(&[blocked], 60_000)
+                .into_iter()
+                .map(|(class, _)| class)
+                .collect()
         };
         assert_eq!(classes(0), [""; 0]);
         assert_eq!(classes(1), ["heat-1"]);

@@ -40,7 +40,10 @@ pub struct LockMoment {
 }
 
 fn wait(contender: &RecordedContender, now: Timestamp) -> Span {
-    (contender.joined, contender.acquired.or(contender.ended).unwrap_or(now))
+    (
+        contender.joined,
+        contender.acquired.or(contender.ended).unwrap_or(now),
+    )
 }
 
 fn hold(contender: &RecordedContender, now: Timestamp) -> Option<Span> {
@@ -59,13 +62,20 @@ fn overlap(one: Span, other: Span) -> u64 {
 pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
     let mut clients: BTreeMap<String, Vec<&RecordedContender>> = BTreeMap::new();
     for contender in &timeline.contenders {
-        clients.entry(contender_name(contender)).or_default().push(contender);
+        clients
+            .entry(contender_name(contender))
+            .or_default()
+            .push(contender);
     }
     let mut lanes: Vec<(Timestamp, Lane)> = clients
         .into_iter()
         .map(|(client, contenders)| {
-            let longest = contenders.iter().max_by_key(|contender| length(wait(contender, now)));
-            let joined = longest.map(|contender| contender.joined).unwrap_or_default();
+            let longest = contenders
+                .iter()
+                .max_by_key(|contender| length(wait(contender, now)));
+            let joined = longest
+                .map(|contender| contender.joined)
+                .unwrap_or_default();
             (joined, lane(timeline, client, &contenders, now))
         })
         .collect();
@@ -73,34 +83,58 @@ pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
     lanes.into_iter().map(|(_, lane)| lane).collect()
 }
 
-fn lane(timeline: &LockTimeline, client: String, contenders: &[&RecordedContender], now: Timestamp) -> Lane {
-    let mut lane = Lane { client, ..Lane::default() };
+fn lane(
+    timeline: &LockTimeline,
+    client: String,
+    contenders: &[&RecordedContender],
+    now: Timestamp,
+) -> Lane {
+    let mut lane = Lane {
+        client,
+        ..Lane::default()
+    };
     for contender in contenders {
         let (joined, end) = wait(contender, now);
-        let threshold = timeline.long_wait_ms.and_then(|millis| i64::try_from(millis).ok());
-        let long_since = threshold.map_or(end, |threshold| Timestamp(joined.0.saturating_add(threshold)));
+        let threshold = timeline
+            .long_wait_ms
+            .and_then(|millis| i64::try_from(millis).ok());
+        let long_since = threshold.map_or(end, |threshold| {
+            Timestamp(joined.0.saturating_add(threshold))
+        });
         if joined < end {
-            lane.waits.extend(without_gaps((joined, end.min(long_since)), &timeline.gaps));
+            lane.waits
+                .extend(without_gaps((joined, end.min(long_since)), &timeline.gaps));
         }
         if long_since < end {
-            lane.long_waits.extend(without_gaps((long_since, end), &timeline.gaps));
+            lane.long_waits
+                .extend(without_gaps((long_since, end), &timeline.gaps));
         }
         let holds = hold(contender, now).into_iter();
-        lane.holds.extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
+        lane.holds
+            .extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
     }
     lane
 }
 
 /// All holds, sorted by their start.
 pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
-    let holds = timeline.contenders.iter().filter_map(|contender| hold(contender, now));
-    let mut holds: Vec<Span> = holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)).collect();
+    let holds = timeline
+        .contenders
+        .iter()
+        .filter_map(|contender| hold(contender, now));
+    let mut holds: Vec<Span> = holds
+        .flat_map(|hold| without_gaps(hold, &timeline.gaps))
+        .collect();
     holds.sort_unstable();
     holds
 }
 
 /// The edges and holder names of the bars that are wide enough for a label.
-pub fn hold_names(timeline: &LockTimeline, range: TimeRange, now: Timestamp) -> Vec<((f64, f64), String)> {
+pub fn hold_names(
+    timeline: &LockTimeline,
+    range: TimeRange,
+    now: Timestamp,
+) -> Vec<((f64, f64), String)> {
     const MIN_WIDTH: f64 = 90.0;
     let bar = |contender: &RecordedContender| {
         let (start, end) = hold(contender, now)?;
@@ -112,10 +146,21 @@ pub fn hold_names(timeline: &LockTimeline, range: TimeRange, now: Timestamp) -> 
 
 /// `None` if no client waited for a holder.
 pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> {
-    let waits: Vec<Span> = timeline.contenders.iter().map(|contender| wait(contender, now)).collect();
-    let blocked =
-        |hold: Span| waits.iter().map(move |wait| overlap(hold, *wait)).filter(|millis| *millis > 0);
-    let holds = timeline.contenders.iter().filter_map(|contender| Some((contender, hold(contender, now)?)));
+    let waits: Vec<Span> = timeline
+        .contenders
+        .iter()
+        .map(|contender| wait(contender, now))
+        .collect();
+    let blocked = |hold: Span| {
+        waits
+            .iter()
+            .map(move |wait| overlap(hold, *wait))
+            .filter(|millis| *millis > 0)
+    };
+    let holds = timeline
+        .contenders
+        .iter()
+        .filter_map(|contender| Some((contender, hold(contender, now)?)));
     let (contender, span) = holds.max_by_key(|(_, span)| blocked(*span).sum::<u64>())?;
     let waiters = blocked(span).count();
     (waiters > 0).then(|| WorstHold {
@@ -129,14 +174,16 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
 
 /// `None` in a gap.
 pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
-    let in_gap = timeline.gaps.iter().any(|gap| gap.since <= at && gap.until.is_none_or(|until| at < until));
+    let in_gap = timeline
+        .gaps
+        .iter()
+        .any(|gap| gap.since <= at && gap.until.is_none_or(|until| at < until));
     if in_gap {
         return None;
     }
-    let present = timeline
-        .contenders
-        .iter()
-        .filter(|contender| contender.joined <= at && contender.ended.is_none_or(|ended| at < ended));
+    let present = timeline.contenders.iter().filter(|contender| {
+        contender.joined <= at && contender.ended.is_none_or(|ended| at < ended)
+    });
     let mut moment = LockMoment::default();
     for contender in present {
         match contender.acquired.filter(|acquired| *acquired <= at) {
@@ -146,7 +193,9 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
             }
             None => {
                 moment.waiters += 1;
-                moment.longest_wait_ms = moment.longest_wait_ms.max(contender.joined.millis_until(at));
+                moment.longest_wait_ms = moment
+                    .longest_wait_ms
+                    .max(contender.joined.millis_until(at));
             }
         }
     }
@@ -156,7 +205,10 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
 /// The midpoint of the longest peak of waiters. `None` if no client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
     let range = (timeline.from, timeline.to.min(now));
-    let waits = timeline.contenders.iter().map(|contender| wait(contender, now));
+    let waits = timeline
+        .contenders
+        .iter()
+        .map(|contender| wait(contender, now));
     let waits = waits.filter(|wait| overlap(range, *wait) > 0);
     let changes = waits.flat_map(|(start, end)| [(start.max(range.0), 1), (end.min(range.1), -1)]);
     let mut changes: Vec<(Timestamp, i32)> = changes.collect();
@@ -180,7 +232,12 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000);
 
-    fn contender(client: &str, joined: i64, acquired: Option<i64>, ended: Option<i64>) -> RecordedContender {
+    fn contender(
+        client: &str,
+        joined: i64,
+        acquired: Option<i64>,
+        ended: Option<i64>,
+    ) -> RecordedContender {
         RecordedContender {
             name: format!("{client}-{joined}"),
             mode: LockMode::Exclusive,
@@ -230,9 +287,16 @@ mod tests {
 
     #[test]
     fn lanes_have_holes_at_gaps() {
-        let gap =
-            RecordingGap { since: Timestamp(400), until: Some(Timestamp(500)), cause: "restart".to_owned() };
-        let timeline = LockTimeline { gaps: vec![gap], long_wait_ms: None, ..timeline() };
+        let gap = RecordingGap {
+            since: Timestamp(400),
+            until: Some(Timestamp(500)),
+            cause: "restart".to_owned(),
+        };
+        let timeline = LockTimeline {
+            gaps: vec![gap],
+            long_wait_ms: None,
+            ..timeline()
+        };
         let lanes = lanes(&timeline, NOW);
         assert_eq!(lanes[0].holds, [span(100, 400), span(500, 700)]);
         assert_eq!(lanes[1].waits, [span(200, 400), span(500, 700)]);
@@ -243,7 +307,10 @@ mod tests {
 
     #[test]
     fn only_wide_bars_have_names() {
-        let range = TimeRange { from: Timestamp(0), to: NOW };
+        let range = TimeRange {
+            from: Timestamp(0),
+            to: NOW,
+        };
         let names = hold_names(&timeline(), range, NOW);
         let names: Vec<&str> = names.iter().map(|(_, name)| name.as_str()).collect();
         assert_eq!(names, ["ann", "bob", "cid"]);
@@ -254,25 +321,39 @@ mod tests {
         let worst = worst_hold(&timeline(), NOW).unwrap();
         assert_eq!((worst.client.as_str(), worst.waiters), ("ann", 2));
         assert_eq!((worst.span, worst.is_over), (span(100, 700), true));
-        let uncontended =
-            LockTimeline { contenders: vec![contender("ann", 100, Some(100), Some(700))], ..timeline() };
+        let uncontended = LockTimeline {
+            contenders: vec![contender("ann", 100, Some(100), Some(700))],
+            ..timeline()
+        };
         assert_eq!(worst_hold(&uncontended, NOW), None);
     }
 
     #[test]
     fn lock_has_holders_and_waiters_at_a_moment() {
         let moment = lock_at(&timeline(), Timestamp(350)).unwrap();
-        assert_eq!((moment.holders.as_slice(), moment.held_ms), (&["ann".to_owned()][..], 250));
+        assert_eq!(
+            (moment.holders.as_slice(), moment.held_ms),
+            (&["ann".to_owned()][..], 250)
+        );
         assert_eq!((moment.waiters, moment.longest_wait_ms), (2, 150));
-        assert_eq!(lock_at(&timeline(), Timestamp(50)), Some(LockMoment::default()));
+        assert_eq!(
+            lock_at(&timeline(), Timestamp(50)),
+            Some(LockMoment::default())
+        );
     }
 
     #[test]
     fn busiest_moment_has_the_most_waiters() {
         assert_eq!(busiest_moment(&timeline(), NOW), Some(Timestamp(500)));
-        let later = LockTimeline { from: Timestamp(750), ..timeline() };
+        let later = LockTimeline {
+            from: Timestamp(750),
+            ..timeline()
+        };
         assert_eq!(busiest_moment(&later, NOW), Some(Timestamp(775)));
-        let uncontended = LockTimeline { from: Timestamp(900), ..timeline() };
+        let uncontended = LockTimeline {
+            from: Timestamp(900),
+            ..timeline()
+        };
         assert_eq!(busiest_moment(&uncontended, NOW), None);
     }
 }

@@ -40,7 +40,10 @@ pub struct TimeRange {
 
 impl TimeRange {
     pub fn ending_at(to: Timestamp, span_ms: i64) -> Self {
-        Self { from: Timestamp(to.0 - span_ms), to }
+        Self {
+            from: Timestamp(to.0 - span_ms),
+            to,
+        }
     }
 
     /// Centres the range on `at` without extending it into the future.
@@ -55,7 +58,9 @@ impl TimeRange {
             return latest;
         }
         let before = before.filter(|before| before.span_ms() == span_ms && before.contains(at));
-        before.copied().unwrap_or_else(|| Self::around(at, span_ms, now))
+        before
+            .copied()
+            .unwrap_or_else(|| Self::around(at, span_ms, now))
     }
 
     pub fn span_ms(self) -> i64 {
@@ -94,7 +99,10 @@ impl TimeRange {
     /// Positions and labels of at most `count` round local times.
     pub fn ticks(self, count: i64, offset_minutes: i64) -> Vec<(f64, String)> {
         let is_wide = |interval: &i64| self.span_ms() / *interval < count;
-        let interval = INTERVALS_MS.into_iter().find(is_wide).unwrap_or(LONGEST_INTERVAL_MS);
+        let interval = INTERVALS_MS
+            .into_iter()
+            .find(is_wide)
+            .unwrap_or(LONGEST_INTERVAL_MS);
         let offset = offset_minutes * MINUTE_MS;
         let first = ((self.from.0 + offset).div_euclid(interval) + 1) * interval - offset;
         // The day, the time, or the time with seconds.
@@ -106,9 +114,15 @@ impl TimeRange {
         let ticks = (0..count).map(|index| Timestamp(first + index * interval));
         let label = |tick: Timestamp| {
             let time = format_timestamp(tick.0, offset_minutes);
-            (self.position(tick), time.get(part.clone()).unwrap_or_default().to_owned())
+            (
+                self.position(tick),
+                time.get(part.clone()).unwrap_or_default().to_owned(),
+            )
         };
-        ticks.take_while(|tick| *tick < self.to).map(label).collect()
+        ticks
+            .take_while(|tick| *tick < self.to)
+            .map(label)
+            .collect()
     }
 }
 
@@ -126,20 +140,41 @@ mod tests {
     #[test]
     fn range_stays_until_moment_leaves_it() {
         let follow = |before, hours| TimeRange::following(before, hours_ago(hours), DAY_MS, NOW);
-        assert_eq!(follow(None, 3), TimeRange { from: hours_ago(24), to: NOW });
+        assert_eq!(
+            follow(None, 3),
+            TimeRange {
+                from: hours_ago(24),
+                to: NOW
+            }
+        );
         let old = follow(None, 100);
-        assert_eq!(old, TimeRange { from: hours_ago(112), to: hours_ago(88) });
+        assert_eq!(
+            old,
+            TimeRange {
+                from: hours_ago(112),
+                to: hours_ago(88)
+            }
+        );
         assert_eq!(follow(Some(&old), 90), old);
         assert_eq!(follow(Some(&old), 87).to, hours_ago(75));
         assert_eq!(follow(Some(&old), 0).to, NOW);
-        assert_eq!(TimeRange::following(Some(&old), hours_ago(100), HOUR_MS, NOW).span_ms(), HOUR_MS);
+        assert_eq!(
+            TimeRange::following(Some(&old), hours_ago(100), HOUR_MS, NOW).span_ms(),
+            HOUR_MS
+        );
     }
 
     #[test]
     fn zoom_keeps_the_time_under_the_pointer() {
         let range = TimeRange::ending_at(NOW, DAY_MS);
         let zoomed = range.zoomed(2.0, hours_ago(6));
-        assert_eq!(zoomed, TimeRange { from: hours_ago(15), to: hours_ago(3) });
+        assert_eq!(
+            zoomed,
+            TimeRange {
+                from: hours_ago(15),
+                to: hours_ago(3)
+            }
+        );
         assert_eq!(range.position(hours_ago(6)), zoomed.position(hours_ago(6)));
         assert_eq!(range.zoomed(1e9, NOW).span_ms(), MIN_SPAN_MS);
         assert_eq!(range.zoomed(1e-9, NOW).span_ms(), MAX_SPAN_MS);
@@ -149,7 +184,10 @@ mod tests {
     fn position_and_time_are_inverse() {
         let range = TimeRange::ending_at(NOW, DAY_MS);
         for hours in [24, 13, 1, 0] {
-            assert_eq!(range.time_at(range.position(hours_ago(hours))), hours_ago(hours));
+            assert_eq!(
+                range.time_at(range.position(hours_ago(hours))),
+                hours_ago(hours)
+            );
         }
         assert_eq!(range.position(hours_ago(30)), 0.0);
         assert_eq!(range.panned(-0.5).to, hours_ago(12));

@@ -22,7 +22,10 @@ pub type Span = (Timestamp, Timestamp);
 
 fn add_rectangle(path: &mut String, (left, right): (f64, f64), (top, bottom): (f64, f64)) {
     // Writing to a string never fails.
-    let _ = write!(path, "M{left:.1} {top:.1}H{right:.1}V{bottom:.1}H{left:.1}z");
+    let _ = write!(
+        path,
+        "M{left:.1} {top:.1}H{right:.1}V{bottom:.1}H{left:.1}z"
+    );
 }
 
 /// `spans` are sorted by their start.
@@ -31,12 +34,17 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     let mut add = |sides| add_rectangle(&mut path, sides, (BAR_TOP, BAR_BOTTOM));
     // Neighbours that are too narrow to tell apart.
     let mut block: Option<(f64, f64)> = None;
-    for (start, end) in spans.iter().filter(|(start, end)| *start < range.to && *end >= range.from) {
+    for (start, end) in spans
+        .iter()
+        .filter(|(start, end)| *start < range.to && *end >= range.from)
+    {
         let left = range.position(*start);
         let right = range.position(*end).max(left + SPACE);
         let is_narrow = right - left < MIN_WIDTH;
         block = match block {
-            Some((first, last)) if is_narrow && left - last < MIN_WIDTH => Some((first, last.max(right))),
+            Some((first, last)) if is_narrow && left - last < MIN_WIDTH => {
+                Some((first, last.max(right)))
+            }
             before => {
                 if let Some(before) = before {
                     add(before);
@@ -60,7 +68,11 @@ pub fn columns(heights: impl ExactSizeIterator<Item = f64>) -> String {
     let width = CHART_WIDTH / heights.len().max(1) as f64;
     for (index, height) in heights.enumerate().filter(|(_, height)| *height > 0.0) {
         let left = index as f64 * width;
-        add_rectangle(&mut path, (left, left + width * 0.85), (HEIGHT * (1.0 - height), HEIGHT));
+        add_rectangle(
+            &mut path,
+            (left, left + width * 0.85),
+            (HEIGHT * (1.0 - height), HEIGHT),
+        );
     }
     path
 }
@@ -74,9 +86,16 @@ pub fn frame((left, right): (f64, f64)) -> String {
 
 /// The left and the right side of each gap.
 pub fn gap_sides(range: TimeRange, gaps: &[RecordingGap]) -> Vec<(f64, f64)> {
-    let sides =
-        |gap: &RecordingGap| (range.position(gap.since), range.position(gap.until.unwrap_or(range.to)));
-    gaps.iter().map(sides).filter(|(left, right)| left < right).collect()
+    let sides = |gap: &RecordingGap| {
+        (
+            range.position(gap.since),
+            range.position(gap.until.unwrap_or(range.to)),
+        )
+    };
+    gaps.iter()
+        .map(sides)
+        .filter(|(left, right)| left < right)
+        .collect()
 }
 
 /// The parts of a span during which the console recorded.
@@ -84,7 +103,11 @@ pub fn without_gaps(span: Span, gaps: &[RecordingGap]) -> Vec<Span> {
     gaps.iter().fold(vec![span], |parts, gap| {
         let until = gap.until.unwrap_or(Timestamp(i64::MAX));
         let split = |(start, end): Span| [(start, end.min(gap.since)), (start.max(until), end)];
-        parts.into_iter().flat_map(split).filter(|(start, end)| start <= end).collect()
+        parts
+            .into_iter()
+            .flat_map(split)
+            .filter(|(start, end)| start <= end)
+            .collect()
     })
 }
 
@@ -92,7 +115,10 @@ pub fn without_gaps(span: Span, gaps: &[RecordingGap]) -> Vec<Span> {
 mod tests {
     use super::*;
 
-    const RANGE: TimeRange = TimeRange { from: Timestamp(0), to: Timestamp(1_000) };
+    const RANGE: TimeRange = TimeRange {
+        from: Timestamp(0),
+        to: Timestamp(1_000),
+    };
 
     fn span(start: i64, end: i64) -> Span {
         (Timestamp(start), Timestamp(end))
@@ -100,28 +126,43 @@ mod tests {
 
     fn gap(since: i64, until: Option<i64>) -> RecordingGap {
         let until = until.map(Timestamp);
-        RecordingGap { since: Timestamp(since), until, cause: String::new() }
+        RecordingGap {
+            since: Timestamp(since),
+            until,
+            cause: String::new(),
+        }
     }
 
     #[test]
     fn narrow_bars_are_joined() {
-        let short: Vec<Span> = (0..100).map(|index| span(index * 2, index * 2 + 1)).collect();
+        let short: Vec<Span> = (0..100)
+            .map(|index| span(index * 2, index * 2 + 1))
+            .collect();
         assert_eq!(bars(RANGE, &short), "M0.0 4.0H199.0V16.0H0.0z");
         let long = [span(0, 100), span(100, 200)];
-        assert_eq!(bars(RANGE, &long), "M0.0 4.0H99.0V16.0H0.0zM100.0 4.0H199.0V16.0H100.0z");
+        assert_eq!(
+            bars(RANGE, &long),
+            "M0.0 4.0H99.0V16.0H0.0zM100.0 4.0H199.0V16.0H100.0z"
+        );
         assert_eq!(bars(RANGE, &[span(-9, -5), span(1_000, 1_200)]), "");
     }
 
     #[test]
     fn empty_columns_are_not_drawn() {
-        assert_eq!(columns([0.0, 0.5].into_iter()), "M500.0 10.0H925.0V20.0H500.0z");
+        assert_eq!(
+            columns([0.0, 0.5].into_iter()),
+            "M500.0 10.0H925.0V20.0H500.0z"
+        );
         assert_eq!(columns(std::iter::empty()), "");
     }
 
     #[test]
     fn bars_end_at_gaps() {
         let gaps = [gap(100, Some(200)), gap(900, None)];
-        assert_eq!(without_gaps(span(50, 950), &gaps), [span(50, 100), span(200, 900)]);
+        assert_eq!(
+            without_gaps(span(50, 950), &gaps),
+            [span(50, 100), span(200, 900)]
+        );
         assert!(without_gaps(span(120, 180), &gaps).is_empty());
         assert_eq!(without_gaps(span(300, 300), &gaps), [span(300, 300)]);
         assert_eq!(gap_sides(RANGE, &gaps), [(100.0, 200.0), (900.0, 1_000.0)]);

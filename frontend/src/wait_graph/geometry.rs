@@ -10,14 +10,27 @@ const MARGIN: f64 = 20.0;
 const BACK_EDGE_DEPTH: f64 = 10.0;
 
 pub fn node_position(cell: Cell) -> (f64, f64) {
-    (MARGIN + cell.column as f64 * CELL_SIZE.0, MARGIN + cell.row as f64 * CELL_SIZE.1)
+    (
+        MARGIN + cell.column as f64 * CELL_SIZE.0,
+        MARGIN + cell.row as f64 * CELL_SIZE.1,
+    )
 }
 
 pub fn diagram_size(layout: &Layout) -> (f64, f64) {
-    let last = Cell { column: layout.columns.saturating_sub(1), row: layout.rows.saturating_sub(1) };
+    let last = Cell {
+        column: layout.columns.saturating_sub(1),
+        row: layout.rows.saturating_sub(1),
+    };
     let (x, y) = node_position(last);
-    let extra_height = if layout.back_edges.is_empty() { 0.0 } else { BACK_EDGE_DEPTH };
-    (x + NODE_WIDTH + MARGIN, y + NODE_HEIGHT + MARGIN + extra_height)
+    let extra_height = if layout.back_edges.is_empty() {
+        0.0
+    } else {
+        BACK_EDGE_DEPTH
+    };
+    (
+        x + NODE_WIDTH + MARGIN,
+        y + NODE_HEIGHT + MARGIN + extra_height,
+    )
 }
 
 /// Returns the `d` attribute of the edge from waiter to blocker, and the position of its label.
@@ -41,7 +54,11 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
     }
     let (from_y, to_y) = (wy + NODE_HEIGHT / 2.0, by + NODE_HEIGHT / 2.0);
     let (to_x, bend) = (bx + NODE_WIDTH + 3.0, (CELL_SIZE.0 - NODE_WIDTH) * 0.5);
-    let path = format!("M{wx} {from_y}C{} {from_y} {} {to_y} {to_x} {to_y}", wx - bend, to_x + bend);
+    let path = format!(
+        "M{wx} {from_y}C{} {from_y} {} {to_y} {to_x} {to_y}",
+        wx - bend,
+        to_x + bend
+    );
     (path, (wx - bend, from_y - 7.0))
 }
 
@@ -60,32 +77,53 @@ impl PanZoom {
     pub const MIN_SCALE: f64 = 0.2;
     const MAX_SCALE: f64 = 2.0;
 
-    pub const IDENTITY: Self = Self { x: 0.0, y: 0.0, scale: 1.0 };
+    pub const IDENTITY: Self = Self {
+        x: 0.0,
+        y: 0.0,
+        scale: 1.0,
+    };
 
     /// Shows the whole diagram in `window`, at a scale between `min_scale` and 1.
     pub fn fit(diagram: (f64, f64), window: (f64, f64), min_scale: f64) -> Self {
         let scale = (window.0 / diagram.0).min(window.1 / diagram.1);
-        let scale = if scale.is_finite() { scale.clamp(min_scale, 1.0) } else { 1.0 };
-        Self { scale, ..Self::IDENTITY }
+        let scale = if scale.is_finite() {
+            scale.clamp(min_scale, 1.0)
+        } else {
+            1.0
+        };
+        Self {
+            scale,
+            ..Self::IDENTITY
+        }
     }
 
     pub fn panned(self, distance: (f64, f64)) -> Self {
-        Self { x: self.x + distance.0, y: self.y + distance.1, ..self }
+        Self {
+            x: self.x + distance.0,
+            y: self.y + distance.1,
+            ..self
+        }
     }
 
     /// Keeps `point` of the window in place.
     pub fn zoomed(self, factor: f64, point: (f64, f64)) -> Self {
         let scale = (self.scale * factor).clamp(Self::MIN_SCALE, Self::MAX_SCALE);
         let ratio = scale / self.scale;
-        Self { x: point.0 - (point.0 - self.x) * ratio, y: point.1 - (point.1 - self.y) * ratio, scale }
+        Self {
+            x: point.0 - (point.0 - self.x) * ratio,
+            y: point.1 - (point.1 - self.y) * ratio,
+            scale,
+        }
     }
 
     /// Moves as little as possible to show `cell`.
     pub fn revealing(self, cell: Cell, window: (f64, f64)) -> Self {
         let (x, y) = node_position(cell);
         let shift = |start: f64, size: f64, offset: f64, window: f64| {
-            let (start, end) =
-                (start * self.scale + offset - MARGIN, (start + size) * self.scale + offset + MARGIN);
+            let (start, end) = (
+                start * self.scale + offset - MARGIN,
+                (start + size) * self.scale + offset + MARGIN,
+            );
             if start < 0.0 {
                 -start
             } else if end > window {
@@ -94,7 +132,10 @@ impl PanZoom {
                 0.0
             }
         };
-        self.panned((shift(x, NODE_WIDTH, self.x, window.0), shift(y, NODE_HEIGHT, self.y, window.1)))
+        self.panned((
+            shift(x, NODE_WIDTH, self.x, window.0),
+            shift(y, NODE_HEIGHT, self.y, window.1),
+        ))
     }
 }
 
@@ -105,7 +146,10 @@ pub fn truncate_middle(name: &str, max_length: usize) -> String {
         return name.to_owned();
     }
     let tail = max_length / 2;
-    let head: String = name.chars().take(max_length.saturating_sub(tail + 1)).collect();
+    let head: String = name
+        .chars()
+        .take(max_length.saturating_sub(tail + 1))
+        .collect();
     let tail: String = name.chars().skip(count - tail).collect();
     format!("{head}…{tail}")
 }
@@ -116,16 +160,34 @@ mod tests {
 
     #[test]
     fn fit_never_enlarges() {
-        assert_eq!(PanZoom::fit((1000.0, 100.0), (500.0, 400.0), 0.2).scale, 0.5);
+        assert_eq!(
+            PanZoom::fit((1000.0, 100.0), (500.0, 400.0), 0.2).scale,
+            0.5
+        );
         assert_eq!(PanZoom::fit((100.0, 100.0), (500.0, 400.0), 0.2).scale, 1.0);
-        assert_eq!(PanZoom::fit((9000.0, 100.0), (500.0, 400.0), 0.6).scale, 0.6);
+        assert_eq!(
+            PanZoom::fit((9000.0, 100.0), (500.0, 400.0), 0.6).scale,
+            0.6
+        );
         assert_eq!(PanZoom::fit((0.0, 0.0), (0.0, 0.0), 0.2).scale, 1.0);
     }
 
     #[test]
     fn zooming_keeps_the_point_under_the_pointer() {
-        let pan_zoom = PanZoom { x: 10.0, y: 20.0, scale: 1.0 }.zoomed(1.5, (100.0, 80.0));
-        assert_eq!(pan_zoom, PanZoom { x: -35.0, y: -10.0, scale: 1.5 });
+        let pan_zoom = PanZoom {
+            x: 10.0,
+            y: 20.0,
+            scale: 1.0,
+        }
+        .zoomed(1.5, (100.0, 80.0));
+        assert_eq!(
+            pan_zoom,
+            PanZoom {
+                x: -35.0,
+                y: -10.0,
+                scale: 1.5
+            }
+        );
         assert_eq!(PanZoom::IDENTITY.zoomed(100.0, (0.0, 0.0)).scale, 2.0);
     }
 
@@ -148,6 +210,9 @@ mod tests {
     #[test]
     fn long_names_are_truncated_in_the_middle() {
         assert_eq!(truncate_middle("worker-7", 17), "worker-7");
-        assert_eq!(truncate_middle("ip-10-2-0-7.eu-west-1.internal", 11), "ip-10…ernal");
+        assert_eq!(
+            truncate_middle("ip-10-2-0-7.eu-west-1.internal", 11),
+            "ip-10…ernal"
+        );
     }
 }

@@ -14,10 +14,20 @@ const MIN_GROUP_SIZE: usize = 2;
 type EdgesBySession<'a> = HashMap<SessionId, Vec<&'a WaitEdge>>;
 
 /// Only the groups in `expanded` are expanded. Selected and deadlocked sessions are always visible.
-pub fn build_diagram(graph: &WaitGraph, expanded: &BTreeSet<Node>, selected: Option<SessionId>) -> Diagram {
-    let deadlocked = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session);
-    let mut grouping =
-        Grouping { pinned: deadlocked.clone().chain(selected).collect(), ..Grouping::default() };
+pub fn build_diagram(
+    graph: &WaitGraph,
+    expanded: &BTreeSet<Node>,
+    selected: Option<SessionId>,
+) -> Diagram {
+    let deadlocked = graph
+        .sessions
+        .iter()
+        .filter(|node| node.deadlocked)
+        .map(|node| node.session);
+    let mut grouping = Grouping {
+        pinned: deadlocked.clone().chain(selected).collect(),
+        ..Grouping::default()
+    };
     for edge in &graph.edges {
         grouping.waits.entry(edge.waiter).or_default().push(edge);
         grouping.blocks.entry(edge.blocker).or_default().push(edge);
@@ -29,13 +39,20 @@ pub fn build_diagram(graph: &WaitGraph, expanded: &BTreeSet<Node>, selected: Opt
         Some(group) if !expanded.contains(group) => group.clone(),
         _ => Node::Session(session),
     };
-    let mut diagram = Diagram { deadlocked: deadlocked.map(Node::Session).collect(), ..Diagram::default() };
+    let mut diagram = Diagram {
+        deadlocked: deadlocked.map(Node::Session).collect(),
+        ..Diagram::default()
+    };
     diagram.deadlocked.sort();
     let mut shown = BTreeSet::new();
     for node in &graph.sessions {
         let key = shown_node(node.session);
         if let Node::Group(..) = key {
-            diagram.groups.entry(key.clone()).or_default().push(node.session);
+            diagram
+                .groups
+                .entry(key.clone())
+                .or_default()
+                .push(node.session);
         }
         if shown.insert(key.clone()) {
             diagram.nodes.push(key);
@@ -43,13 +60,25 @@ pub fn build_diagram(graph: &WaitGraph, expanded: &BTreeSet<Node>, selected: Opt
     }
     let mut edges: BTreeMap<(Node, Node, String), Edge> = BTreeMap::new();
     for edge in &graph.edges {
-        let (from, to, lock) = (shown_node(edge.blocker), shown_node(edge.waiter), edge.lock.to_string());
+        let (from, to, lock) = (
+            shown_node(edge.blocker),
+            shown_node(edge.waiter),
+            edge.lock.to_string(),
+        );
         if from == to || !shown.contains(&from) || !shown.contains(&to) {
             continue;
         }
-        let new_edge =
-            Edge { from: from.clone(), to: to.clone(), lock: lock.clone(), held: edge.held, any: edge.any };
-        edges.entry((from, to, lock)).and_modify(|existing| existing.held |= edge.held).or_insert(new_edge);
+        let new_edge = Edge {
+            from: from.clone(),
+            to: to.clone(),
+            lock: lock.clone(),
+            held: edge.held,
+            any: edge.any,
+        };
+        edges
+            .entry((from, to, lock))
+            .and_modify(|existing| existing.held |= edge.held)
+            .or_insert(new_edge);
     }
     diagram.edges = edges.into_values().collect();
     diagram
@@ -66,7 +95,9 @@ struct Grouping<'a> {
 impl<'a> Grouping<'a> {
     /// The edges of a session in a simple chain: one blocker and at most one waiter, at the same lock.
     fn chain_link(&self, session: SessionId) -> Option<(&'a WaitEdge, Option<&'a WaitEdge>)> {
-        let [before] = self.waits.get(&session)?.as_slice() else { return None };
+        let [before] = self.waits.get(&session)?.as_slice() else {
+            return None;
+        };
         match self.blocks.get(&session).map_or(&[][..], Vec::as_slice) {
             [] => Some((before, None)),
             [after] if after.lock == before.lock => Some((before, Some(after))),
@@ -79,7 +110,9 @@ impl<'a> Grouping<'a> {
         let mut heads: Vec<&WaitEdge> = self.waits.values().flatten().copied().collect();
         heads.retain(|edge| {
             // A chain starts where the blocker is not part of the same chain.
-            let is_inside = self.chain_link(edge.blocker).is_some_and(|(before, _)| before.lock == edge.lock);
+            let is_inside = self
+                .chain_link(edge.blocker)
+                .is_some_and(|(before, _)| before.lock == edge.lock);
             !is_inside && self.chain_link(edge.waiter).is_some()
         });
         for head in heads {
@@ -108,7 +141,10 @@ impl<'a> Grouping<'a> {
             {
                 let mut blockers: Vec<SessionId> = waits.iter().map(|edge| edge.blocker).collect();
                 blockers.sort_unstable();
-                groups.entry((blockers, first.lock.as_str())).or_default().push(node.session);
+                groups
+                    .entry((blockers, first.lock.as_str()))
+                    .or_default()
+                    .push(node.session);
             }
         }
         for ((blockers, lock), mut waiters) in groups {
@@ -125,7 +161,8 @@ impl<'a> Grouping<'a> {
         if rest.len() < MIN_GROUP_SIZE || rest.iter().any(|session| self.pinned.contains(session)) {
             return;
         }
-        self.group_of.extend(rest.iter().map(|session| (*session, group.clone())));
+        self.group_of
+            .extend(rest.iter().map(|session| (*session, group.clone())));
     }
 }
 
@@ -144,7 +181,11 @@ mod tests {
     }
 
     fn visible_sessions(diagram: &Diagram) -> Vec<i64> {
-        diagram.nodes.iter().filter_map(|key| key.session().map(|session| session.0)).collect()
+        diagram
+            .nodes
+            .iter()
+            .filter_map(|key| key.session().map(|session| session.0))
+            .collect()
     }
 
     #[test]
@@ -165,8 +206,18 @@ mod tests {
     #[test]
     fn open_group_is_expanded() {
         let key = Node::Group(SessionId(0), "/locks/a".to_owned());
-        assert_eq!(build_diagram(&chain(20), &BTreeSet::from([key]), None).nodes.len(), 21);
-        assert_eq!(build_diagram(&chain(20), &BTreeSet::new(), Some(SessionId(9))).nodes.len(), 21);
+        assert_eq!(
+            build_diagram(&chain(20), &BTreeSet::from([key]), None)
+                .nodes
+                .len(),
+            21
+        );
+        assert_eq!(
+            build_diagram(&chain(20), &BTreeSet::new(), Some(SessionId(9)))
+                .nodes
+                .len(),
+            21
+        );
     }
 
     #[test]
@@ -175,7 +226,12 @@ mod tests {
         edges.push((50, 5, "b"));
         let diagram = collapsed(&graph_of_edges(&edges));
         assert!(visible_sessions(&diagram).contains(&5));
-        assert!(diagram.groups.keys().any(|key| *key == Node::Group(SessionId(5), "/locks/a".to_owned())));
+        assert!(
+            diagram
+                .groups
+                .keys()
+                .any(|key| *key == Node::Group(SessionId(5), "/locks/a".to_owned()))
+        );
     }
 
     #[test]
@@ -188,7 +244,11 @@ mod tests {
 
     #[test]
     fn deadlock_is_never_grouped() {
-        let mut cycle = graph_of_edges(&(0..12).map(|at| (at, (at + 11) % 12, "a")).collect::<Vec<_>>());
+        let mut cycle = graph_of_edges(
+            &(0..12)
+                .map(|at| (at, (at + 11) % 12, "a"))
+                .collect::<Vec<_>>(),
+        );
         assert_eq!(collapsed(&cycle).nodes.len(), 12);
         for node in &mut cycle.sessions {
             node.deadlocked = true;
@@ -198,8 +258,9 @@ mod tests {
 
     #[test]
     fn edge_order_does_not_matter() {
-        let mut edges: Vec<_> =
-            (1..=30).map(|at| (at, at / 3, if at % 2 == 0 { "a" } else { "b" })).collect();
+        let mut edges: Vec<_> = (1..=30)
+            .map(|at| (at, at / 3, if at % 2 == 0 { "a" } else { "b" }))
+            .collect();
         let before = graph_of_edges(&edges);
         edges.reverse();
         let after = graph_of_edges(&edges);

@@ -16,24 +16,43 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     if let Some(previous) = previous.filter(is_dense) {
         for node in &preorder {
             if let Some(cell) = previous.cells.get(*node) {
-                grid.place(node, Cell { column: column[*node], row: cell.row });
+                grid.place(
+                    node,
+                    Cell {
+                        column: column[*node],
+                        row: cell.row,
+                    },
+                );
             }
         }
     }
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
     for node in &preorder {
-        for edge in outgoing.get(*node).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+        for edge in outgoing
+            .get(*node)
+            .into_iter()
+            .flatten()
+            .filter(|edge| !back_edges.contains(**edge))
+        {
             blocker.entry(&edge.to).or_insert(node);
         }
     }
     for node in &preorder {
         if !grid.cells.contains_key(*node) {
-            let blocker_row =
-                blocker.get(*node).and_then(|blocker| grid.cells.get(*blocker)).map(|cell| cell.row);
+            let blocker_row = blocker
+                .get(*node)
+                .and_then(|blocker| grid.cells.get(*blocker))
+                .map(|cell| cell.row);
             grid.place_new(node, column[*node], blocker_row);
         }
     }
-    let size = |read: fn(&Cell) -> usize| grid.cells.values().map(|cell| read(cell) + 1).max().unwrap_or(0);
+    let size = |read: fn(&Cell) -> usize| {
+        grid.cells
+            .values()
+            .map(|cell| read(cell) + 1)
+            .max()
+            .unwrap_or(0)
+    };
     Layout {
         columns: size(|cell| cell.column),
         rows: size(|cell| cell.row),
@@ -55,7 +74,10 @@ fn depth_first<'a>(
     let mut by_session: Vec<&Node> = diagram.nodes.iter().collect();
     by_session.sort();
     let mut stack: Vec<(&Node, usize)> = Vec::new();
-    let first = diagram.deadlocked.iter().filter(|node| diagram.nodes.contains(node));
+    let first = diagram
+        .deadlocked
+        .iter()
+        .filter(|node| diagram.nodes.contains(node));
     for start in first.chain(diagram.roots()).chain(by_session) {
         if !seen.insert(start) {
             continue;
@@ -92,7 +114,12 @@ fn columns<'a>(
     let mut columns: HashMap<&Node, usize> = HashMap::new();
     for node in topological {
         let own_column = *columns.entry(node).or_default();
-        for edge in outgoing.get(node).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+        for edge in outgoing
+            .get(node)
+            .into_iter()
+            .flatten()
+            .filter(|edge| !back_edges.contains(**edge))
+        {
             let column = columns.entry(&edge.to).or_default();
             *column = (*column).max(own_column + 1);
         }
@@ -122,7 +149,11 @@ impl Grid {
     /// Uses the first row, starting at the blocker's, that is empty from `column` on.
     fn place_new(&mut self, node: &Node, column: usize, blocker_row: Option<usize>) {
         let first = blocker_row.unwrap_or(0);
-        let is_used = |row: &usize| self.last_column.get(*row).is_some_and(|last| *last >= Some(column));
+        let is_used = |row: &usize| {
+            self.last_column
+                .get(*row)
+                .is_some_and(|last| *last >= Some(column))
+        };
         let row = first + (first..).take_while(is_used).count();
         self.place(node, Cell { column, row });
     }
@@ -154,7 +185,10 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
 pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Option<Node> {
     let current = *layout.cells.get(node)?;
     let distance = |cell: &Cell| {
-        let (column, row) = (cell.column.abs_diff(current.column), cell.row.abs_diff(current.row));
+        let (column, row) = (
+            cell.column.abs_diff(current.column),
+            cell.row.abs_diff(current.row),
+        );
         match direction {
             Direction::Left if cell.column < current.column => Some((column, row)),
             Direction::Right if cell.column > current.column => Some((column, row)),
@@ -163,7 +197,10 @@ pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Optio
             _ => None,
         }
     };
-    let candidates = layout.cells.iter().filter_map(|(node, cell)| Some((distance(cell)?, *cell, node)));
+    let candidates = layout
+        .cells
+        .iter()
+        .filter_map(|(node, cell)| Some((distance(cell)?, *cell, node)));
     candidates.min().map(|(_, _, node)| node.clone())
 }
 
@@ -186,7 +223,10 @@ mod tests {
     #[test]
     fn blockers_are_left_of_their_waiters() {
         let layout = compute_layout(&diagram(&[(2, 1, "a"), (3, 2, "a"), (4, 1, "b")]), None);
-        assert_eq!([1, 2, 3, 4].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0), (1, 1)]);
+        assert_eq!(
+            [1, 2, 3, 4].map(|session| cell(&layout, session)),
+            [(0, 0), (1, 0), (2, 0), (1, 1)]
+        );
         assert_eq!((layout.columns, layout.rows), (3, 2));
     }
 
@@ -204,8 +244,10 @@ mod tests {
 
     #[test]
     fn each_root_has_its_own_rows() {
-        let layout =
-            compute_layout(&diagram(&[(2, 1, "a"), (3, 1, "a"), (12, 11, "b"), (13, 12, "b")]), None);
+        let layout = compute_layout(
+            &diagram(&[(2, 1, "a"), (3, 1, "a"), (12, 11, "b"), (13, 12, "b")]),
+            None,
+        );
         assert_eq!(cell(&layout, 1).1, 0);
         assert_eq!(cell(&layout, 11), (0, 2));
         assert_eq!(cell(&layout, 13), (2, 2));
@@ -222,13 +264,22 @@ mod tests {
 
     #[test]
     fn deadlock_comes_first_in_one_row() {
-        let mut graph =
-            graph_of_edges(&[(9, 8, "z"), (1, 2, "a"), (2, 3, "b"), (3, 1, "c"), (0, 2, "b"), (4, 1, "c")]);
+        let mut graph = graph_of_edges(&[
+            (9, 8, "z"),
+            (1, 2, "a"),
+            (2, 3, "b"),
+            (3, 1, "c"),
+            (0, 2, "b"),
+            (4, 1, "c"),
+        ]);
         for node in &mut graph.sessions {
             node.deadlocked = (1..=3).contains(&node.session.0);
         }
         let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), None), None);
-        assert_eq!([1, 3, 2].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0)]);
+        assert_eq!(
+            [1, 3, 2].map(|session| cell(&layout, session)),
+            [(0, 0), (1, 0), (2, 0)]
+        );
         assert!(cell(&layout, 8).1 > 0);
     }
 
@@ -274,7 +325,9 @@ mod tests {
 
     #[test]
     fn long_chain_fits_one_row() {
-        let edges: Vec<_> = (1..400).map(|at| (at, at - 1, if at % 5 == 0 { "a" } else { "b" })).collect();
+        let edges: Vec<_> = (1..400)
+            .map(|at| (at, at - 1, if at % 5 == 0 { "a" } else { "b" }))
+            .collect();
         let layout = compute_layout(&diagram(&edges), None);
         assert_eq!(layout.rows, 1);
         assert!(layout.columns > 100);
@@ -286,9 +339,18 @@ mod tests {
 
     #[test]
     fn transitive_waiters_terminate_on_a_cycle() {
-        let diagram = diagram(&[(2, 1, "a"), (3, 2, "b"), (1, 3, "c"), (4, 3, "b"), (9, 8, "d")]);
+        let diagram = diagram(&[
+            (2, 1, "a"),
+            (3, 2, "b"),
+            (1, 3, "c"),
+            (4, 3, "b"),
+            (9, 8, "d"),
+        ]);
         let sessions = |key| {
-            transitive_waiters(&diagram, &node(key)).into_iter().filter_map(|key| key.session()).count()
+            transitive_waiters(&diagram, &node(key))
+                .into_iter()
+                .filter_map(|key| key.session())
+                .count()
         };
         assert_eq!(sessions(1), 4);
         assert_eq!(sessions(4), 1);
@@ -298,9 +360,18 @@ mod tests {
     #[test]
     fn arrows_select_nearest_node() {
         let layout = compute_layout(&diagram(&[(2, 1, "a"), (3, 1, "a"), (4, 3, "b")]), None);
-        assert_eq!(nearest_node(&layout, &node(1), Direction::Right), Some(node(2)));
-        assert_eq!(nearest_node(&layout, &node(2), Direction::Down), Some(node(3)));
-        assert_eq!(nearest_node(&layout, &node(4), Direction::Left), Some(node(3)));
+        assert_eq!(
+            nearest_node(&layout, &node(1), Direction::Right),
+            Some(node(2))
+        );
+        assert_eq!(
+            nearest_node(&layout, &node(2), Direction::Down),
+            Some(node(3))
+        );
+        assert_eq!(
+            nearest_node(&layout, &node(4), Direction::Left),
+            Some(node(3))
+        );
         assert_eq!(nearest_node(&layout, &node(1), Direction::Up), None);
     }
 }

@@ -31,9 +31,16 @@ impl Child {
     fn spawn_with_watchdog(command: &mut Command, directory: Option<&Path>) -> io::Result<Self> {
         use std::os::unix::process::CommandExt as _;
         let process = command.process_group(0).spawn()?;
-        let mut child = Self { process, watchdog: None };
+        let mut child = Self {
+            process,
+            watchdog: None,
+        };
         let watchdog = Command::new("sh")
-            .args(["-c", r#"read -r _; kill -KILL "-$1"; [ -z "$2" ] || rm -rf -- "$2""#, "sh"])
+            .args([
+                "-c",
+                r#"read -r _; kill -KILL "-$1"; [ -z "$2" ] || rm -rf -- "$2""#,
+                "sh",
+            ])
             .arg(child.process.id().to_string())
             .args(directory)
             .stdin(Stdio::piped())
@@ -121,7 +128,8 @@ mod tests {
     #[test]
     fn child_dies_when_its_watchdog_loses_the_owner() {
         let directory = tempfile::tempdir().unwrap();
-        let mut child = Child::spawn_in(Command::new("sleep").arg("600"), directory.path()).unwrap();
+        let mut child =
+            Child::spawn_in(Command::new("sleep").arg("600"), directory.path()).unwrap();
         assert!(child.exit_status().unwrap().is_none());
         // The same happens when the owner is killed.
         drop(child.watchdog.as_mut().unwrap().stdin.take());
@@ -135,7 +143,9 @@ mod tests {
     #[test]
     fn kill_ends_the_whole_process_group() {
         let mut command = Command::new("sh");
-        command.args(["-c", "sleep 600 & wait"]).stdout(Stdio::piped());
+        command
+            .args(["-c", "sleep 600 & wait"])
+            .stdout(Stdio::piped());
         let mut child = Child::spawn(&mut command).unwrap();
         let mut output = child.process().stdout.take().unwrap();
         child.kill();

@@ -33,17 +33,31 @@ pub(crate) struct Client {
 
 impl Clients {
     /// Runs a client until the demo stops. After an error it gets a new session and runs again.
-    pub(crate) fn spawn<F>(&self, name: impl Into<String>, run: impl Fn(Client) -> F + Send + Sync + 'static)
-    where
+    pub(crate) fn spawn<F>(
+        &self,
+        name: impl Into<String>,
+        run: impl Fn(Client) -> F + Send + Sync + 'static,
+    ) where
         F: Future<Output = Result<(), Error>> + Send,
     {
-        let Self { connect, log, stop, tasks } = self.clone();
+        let Self {
+            connect,
+            log,
+            stop,
+            tasks,
+        } = self.clone();
         let name = name.into();
         tasks.spawn(stop.run_until_cancelled_owned(async move {
             loop {
-                let connector = zookeeper_client::Client::connector().with_session_timeout(SESSION_TIMEOUT);
+                let connector =
+                    zookeeper_client::Client::connector().with_session_timeout(SESSION_TIMEOUT);
                 if let Ok(zookeeper) = connector.connect(&connect).await
-                    && let Err(error) = run(Client { name: name.clone(), zookeeper, log: log.clone() }).await
+                    && let Err(error) = run(Client {
+                        name: name.clone(),
+                        zookeeper,
+                        log: log.clone(),
+                    })
+                    .await
                 {
                     tracing::debug!(client = name, %error, "restarting a client of the demo");
                 }
@@ -56,7 +70,9 @@ impl Clients {
 impl Client {
     /// Creates a directory and its parents.
     pub(crate) async fn create_directory(&self, path: &str) -> Result<(), Error> {
-        self.zookeeper.mkdir(path, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await
+        self.zookeeper
+            .mkdir(path, &CreateMode::Persistent.with_acls(Acls::anyone_all()))
+            .await
     }
 
     pub(crate) fn log_lock(&self, event: &str, lock: &str, node: Option<&str>) {
@@ -69,7 +85,9 @@ impl Client {
 
     fn record(&self, event: &str, lock: Option<&str>, queue: Option<&str>, node: Option<&str>) {
         self.log.record(&ClientEvent {
-            at_ms: UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as i64),
+            at_ms: UNIX_EPOCH
+                .elapsed()
+                .map_or(0, |time| time.as_millis() as i64),
             client: self.name.clone(),
             event: event.to_owned(),
             lock: lock.map(str::to_owned),

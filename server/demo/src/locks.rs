@@ -33,18 +33,74 @@ pub(crate) fn start(clients: &Clients) {
     let minutes = |minutes: u64| Duration::from_secs(60 * minutes);
     let millis = Duration::from_millis;
     let groups = [
-        ("billing-worker", 20, "/app/locks/billing", CURATOR, minutes(20), millis(500)),
-        ("indexer", 4, "/app/locks/index", CURATOR, millis(900), millis(300)),
-        ("reporter", 3, "/app/locks/report", NodeNames::Shared("lock-"), millis(8_000), millis(500)),
-        ("ledger", 4, "/app/locks/ledger", NodeNames::Custom("lock-"), millis(15_000), millis(500)),
-        ("migrator", 1, "/app/locks/schema", CURATOR, minutes(30), millis(5_000)),
-        ("exporter", 1, "/app/locks/nightly", CURATOR, millis(10_000), millis(50_000)),
-        ("scheduler", 3, "/app/election/scheduler", LATCH, minutes(3), millis(2_000)),
+        (
+            "billing-worker",
+            20,
+            "/app/locks/billing",
+            CURATOR,
+            minutes(20),
+            millis(500),
+        ),
+        (
+            "indexer",
+            4,
+            "/app/locks/index",
+            CURATOR,
+            millis(900),
+            millis(300),
+        ),
+        (
+            "reporter",
+            3,
+            "/app/locks/report",
+            NodeNames::Shared("lock-"),
+            millis(8_000),
+            millis(500),
+        ),
+        (
+            "ledger",
+            4,
+            "/app/locks/ledger",
+            NodeNames::Custom("lock-"),
+            millis(15_000),
+            millis(500),
+        ),
+        (
+            "migrator",
+            1,
+            "/app/locks/schema",
+            CURATOR,
+            minutes(30),
+            millis(5_000),
+        ),
+        (
+            "exporter",
+            1,
+            "/app/locks/nightly",
+            CURATOR,
+            millis(10_000),
+            millis(50_000),
+        ),
+        (
+            "scheduler",
+            3,
+            "/app/election/scheduler",
+            LATCH,
+            minutes(3),
+            millis(2_000),
+        ),
     ];
     for (name, count, path, names, hold, pause) in groups {
         for number in 1..=count {
-            let turns = Turns { path, names, hold, pause };
-            clients.spawn(format!("{name}-{number:02}"), move |client| take_turns(client, turns));
+            let turns = Turns {
+                path,
+                names,
+                hold,
+                pause,
+            };
+            clients.spawn(format!("{name}-{number:02}"), move |client| {
+                take_turns(client, turns)
+            });
         }
     }
 }
@@ -59,7 +115,9 @@ async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
 }
 
 async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
-    let Turns { path, names, hold, .. } = turns;
+    let Turns {
+        path, names, hold, ..
+    } = turns;
     let shared;
     let prefix = match names {
         NodeNames::Curator(name) => LockPrefix::new_curator(path, name)?,
@@ -67,12 +125,17 @@ async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
             shared = format!("{path}/{prefix}");
             LockPrefix::new_shared(&shared)?
         }
-        NodeNames::Custom(name) => LockPrefix::new_custom(format!("{path}/{}-{name}", client.name), name)?,
+        NodeNames::Custom(name) => {
+            LockPrefix::new_custom(format!("{path}/{}-{name}", client.name), name)?
+        }
     };
     let options = LockOptions::new(Acls::anyone_all())
         .with_ancestor_options(CreateMode::Persistent.with_acls(Acls::anyone_all()))?;
     client.log_lock("waits", path, None);
-    let lock = client.zookeeper.lock(prefix, client.name.as_bytes(), options).await?;
+    let lock = client
+        .zookeeper
+        .lock(prefix, client.name.as_bytes(), options)
+        .await?;
     let node = lock.lock_path().to_owned();
     client.log_lock("acquired", path, Some(&node));
     tokio::time::sleep(hold).await;

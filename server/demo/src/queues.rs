@@ -29,9 +29,10 @@ pub(crate) fn start(clients: &Clients) {
         produce(&client, WEBHOOKS, "delivery", millis(800)).await
     });
     for number in 1..=2 {
-        clients.spawn(format!("webhook-sender-{number:02}"), move |client| async move {
-            consume(&client, WEBHOOKS, None, millis(1_200)).await
-        });
+        clients.spawn(
+            format!("webhook-sender-{number:02}"),
+            move |client| async move { consume(&client, WEBHOOKS, None, millis(1_200)).await },
+        );
     }
     clients.spawn("import-portal", move |client| async move {
         produce(&client, IMPORTS, "spreadsheet", millis(7_000)).await
@@ -52,12 +53,26 @@ pub(crate) fn start(clients: &Clients) {
     });
 }
 
-async fn produce(client: &Client, queue: &str, field: &str, interval: Duration) -> Result<(), Error> {
+async fn produce(
+    client: &Client,
+    queue: &str,
+    field: &str,
+    interval: Duration,
+) -> Result<(), Error> {
     client.create_directory(queue).await?;
     for number in 1_u64.. {
-        let depth = client.zookeeper.check_stat(queue).await?.map_or(0, |stat| stat.num_children);
+        let depth = client
+            .zookeeper
+            .check_stat(queue)
+            .await?
+            .map_or(0, |stat| stat.num_children);
         if depth < MAX_DEPTH {
-            put(client, queue, &format!(r#"{{"{field}":{number},"from":"{}"}}"#, client.name)).await?;
+            put(
+                client,
+                queue,
+                &format!(r#"{{"{field}":{number},"from":"{}"}}"#, client.name),
+            )
+            .await?;
         }
         tokio::time::sleep(interval).await;
     }
@@ -68,7 +83,10 @@ async fn put(client: &Client, queue: &str, item: &str) -> Result<(), Error> {
     client.create_directory(queue).await?;
     let prefix = format!("{queue}/queue-");
     let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
-    let (_, sequence) = client.zookeeper.create(&prefix, &encode_item(item.as_bytes()), &options).await?;
+    let (_, sequence) = client
+        .zookeeper
+        .create(&prefix, &encode_item(item.as_bytes()), &options)
+        .await?;
     client.log_item("enqueued", queue, &format!("{prefix}{sequence}"));
     Ok(())
 }
@@ -111,7 +129,10 @@ async fn consume_one(
         let lock = locks.map(|locks| format!("{locks}/{name}"));
         if let Some(lock) = &lock {
             let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-            match zookeeper.create(lock, client.name.as_bytes(), &ephemeral).await {
+            match zookeeper
+                .create(lock, client.name.as_bytes(), &ephemeral)
+                .await
+            {
                 Ok(_) => {}
                 Err(Error::NodeExists) => continue,
                 Err(error) => return Err(error),
@@ -174,12 +195,21 @@ const END: u8 = 2;
 
 fn encode_item(item: &[u8]) -> Vec<u8> {
     let length = u32::try_from(item.len()).unwrap_or(u32::MAX);
-    [&VERSION.to_be_bytes()[..], &[ITEM], &length.to_be_bytes(), item, &[END]].concat()
+    [
+        &VERSION.to_be_bytes()[..],
+        &[ITEM],
+        &length.to_be_bytes(),
+        item,
+        &[END],
+    ]
+    .concat()
 }
 
 /// Returns the first item.
 fn decode_item(data: &[u8]) -> Option<&[u8]> {
-    let rest = data.strip_prefix(&VERSION.to_be_bytes())?.strip_prefix(&[ITEM])?;
+    let rest = data
+        .strip_prefix(&VERSION.to_be_bytes())?
+        .strip_prefix(&[ITEM])?;
     let (length, rest) = rest.split_first_chunk::<4>()?;
     rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)
 }
@@ -197,9 +227,12 @@ mod tests {
 
     #[test]
     fn other_data_has_no_item() {
-        for data in
-            [b"".as_slice(), b"format version: 4", &[0, 1, 0, 1], &[0, 1, 0, 1, 1, 255, 255, 255, 255, 0]]
-        {
+        for data in [
+            b"".as_slice(),
+            b"format version: 4",
+            &[0, 1, 0, 1],
+            &[0, 1, 0, 1, 1, 255, 255, 255, 255, 0],
+        ] {
             assert_eq!(decode_item(data), None);
         }
     }

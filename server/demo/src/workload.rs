@@ -50,7 +50,13 @@ pub struct Options {
 impl Options {
     pub fn new(connect: impl Into<String>, client_log: ClientLog) -> Self {
         let deadlock_period = Duration::from_secs(180);
-        Self { connect: connect.into(), python: None, python_path: None, deadlock_period, client_log }
+        Self {
+            connect: connect.into(),
+            python: None,
+            python_path: None,
+            deadlock_period,
+            client_log,
+        }
     }
 }
 
@@ -75,7 +81,11 @@ impl Workload {
         locks::start(&clients);
         queues::start(&clients);
         tasks.close();
-        Self { stop, tasks, kazoo: start_kazoo(options).await }
+        Self {
+            stop,
+            tasks,
+            kazoo: start_kazoo(options).await,
+        }
     }
 
     /// The error message if the kazoo clients did not start.
@@ -91,8 +101,13 @@ impl Workload {
             kazoo.wait_for_exit(KAZOO_STOP_TIMEOUT).await;
             kazoo.kill();
         }
-        if tokio::time::timeout(STOP_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::warn!("some clients of the demo did not stop in time; their sessions will expire");
+        if tokio::time::timeout(STOP_TIMEOUT, self.tasks.wait())
+            .await
+            .is_err()
+        {
+            tracing::warn!(
+                "some clients of the demo did not stop in time; their sessions will expire"
+            );
         }
     }
 }
@@ -116,7 +131,10 @@ async fn start_kazoo(options: Options) -> Result<Child, String> {
 }
 
 fn spawn_kazoo(options: &Options) -> Result<Child, String> {
-    let python = options.python.clone().unwrap_or_else(|| PathBuf::from("python3"));
+    let python = options
+        .python
+        .clone()
+        .unwrap_or_else(|| PathBuf::from("python3"));
     let python_command = || {
         let mut command = Command::new(&python);
         command.envs(options.python_path.iter().map(|path| ("PYTHONPATH", path)));
@@ -124,16 +142,29 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
     };
 
     let mut probe = python_command();
-    probe.args(["-c", "import kazoo"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    probe
+        .args(["-c", "import kazoo"])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     match probe.status() {
         Ok(status) if status.success() => {}
         Ok(_) => return Err(format!("{} cannot import kazoo", python.display())),
         Err(error) => return Err(format!("{} cannot be started: {error}", python.display())),
     }
-    let log = options.client_log.to_stdio().map_err(|error| error.to_string())?;
+    let log = options
+        .client_log
+        .to_stdio()
+        .map_err(|error| error.to_string())?;
     let mut command = python_command();
     command
-        .args(["-u", "-c", KAZOO_SCRIPT, &options.connect, &options.deadlock_period.as_secs().to_string()])
+        .args([
+            "-u",
+            "-c",
+            KAZOO_SCRIPT,
+            &options.connect,
+            &options.deadlock_period.as_secs().to_string(),
+        ])
         .stdin(Stdio::piped())
         .stdout(log);
     Child::spawn(&mut command).map_err(|error| error.to_string())

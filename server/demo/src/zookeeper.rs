@@ -76,7 +76,10 @@ pub enum Error {
     )]
     NoServletApi,
     #[error("{context}: {source}")]
-    Io { context: &'static str, source: io::Error },
+    Io {
+        context: &'static str,
+        source: io::Error,
+    },
     #[error("ZooKeeper exited during its start; the end of its log:\n{0}")]
     Exited(String),
     #[error("ZooKeeper did not answer within {limit} seconds; the end of its log:\n{0}", limit = START_TIMEOUT.as_secs())]
@@ -104,10 +107,17 @@ impl PrivateZooKeeper {
             let directory = tempfile::Builder::new()
                 .prefix("zooscope-zookeeper-")
                 .tempdir()
-                .map_err(|source| Error::Io { context: "making ZooKeeper's data directory", source })?;
+                .map_err(|source| Error::Io {
+                    context: "making ZooKeeper's data directory",
+                    source,
+                })?;
             let or_free = |port: Option<u16>| port.map_or_else(|| free_port(options.address), Ok);
             let port = or_free(options.port)?;
-            let admin_port = if options.admin_server { Some(or_free(options.admin_port)?) } else { None };
+            let admin_port = if options.admin_server {
+                Some(or_free(options.admin_port)?)
+            } else {
+                None
+            };
             let mut server = Self {
                 child: None,
                 class_path: class_path.clone(),
@@ -159,7 +169,9 @@ impl PrivateZooKeeper {
     }
 
     fn is_running(&mut self) -> bool {
-        self.child.as_mut().is_some_and(|child| matches!(child.exit_status(), Ok(None)))
+        self.child
+            .as_mut()
+            .is_some_and(|child| matches!(child.exit_status(), Ok(None)))
     }
 
     /// Kills the server. [`PrivateZooKeeper::restart`] uses the same data and port.
@@ -206,7 +218,10 @@ impl PrivateZooKeeper {
     }
 
     fn write_configuration(&self) -> Result<(), Error> {
-        let io_error = |source| Error::Io { context: "writing ZooKeeper's configuration", source };
+        let io_error = |source| Error::Io {
+            context: "writing ZooKeeper's configuration",
+            source,
+        };
         let data = self.directory().join("data");
         fs::create_dir(&data).map_err(io_error)?;
         if let Some(id) = self.options.my_id {
@@ -231,14 +246,23 @@ impl PrivateZooKeeper {
             lines.push(format!("admin.serverPort={port}"));
         }
         let key = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
-        lines.retain(|line| !self.options.extra.iter().any(|extra| key(extra) == key(line)));
+        lines.retain(|line| {
+            !self
+                .options
+                .extra
+                .iter()
+                .any(|extra| key(extra) == key(line))
+        });
         lines.extend(self.options.extra.iter().cloned());
         fs::write(self.directory().join("zoo.cfg"), lines.join("\n") + "\n").map_err(io_error)
     }
 
     /// Starts the process and waits until it serves.
     async fn run(&mut self) -> Result<(), Error> {
-        let io_error = |source| Error::Io { context: "opening ZooKeeper's log", source };
+        let io_error = |source| Error::Io {
+            context: "opening ZooKeeper's log",
+            source,
+        };
         let log = File::options()
             .create(true)
             .append(true)
@@ -255,9 +279,15 @@ impl PrivateZooKeeper {
                 "-XX:-UsePerfData",
                 "-Djava.awt.headless=true",
             ])
-            .args(["-Dzookeeper.jmx.log4j.disable=true", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"])
+            .args([
+                "-Dzookeeper.jmx.log4j.disable=true",
+                "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            ])
             .args(&self.options.java)
-            .arg(format!("-Dzookeeper.log.dir={}", self.directory().display()))
+            .arg(format!(
+                "-Dzookeeper.log.dir={}",
+                self.directory().display()
+            ))
             .arg("-cp")
             .arg(&self.class_path)
             .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
@@ -267,15 +297,23 @@ impl PrivateZooKeeper {
             .stdout(log)
             .stderr(errors);
         let child =
-            Child::spawn_in(&mut command, self.directory()).map_err(|source| match source.kind() {
-                io::ErrorKind::NotFound => Error::NoJava,
-                _ => Error::Io { context: "starting java", source },
+            Child::spawn_in(&mut command, self.directory()).map_err(|source| {
+                match source.kind() {
+                    io::ErrorKind::NotFound => Error::NoJava,
+                    _ => Error::Io {
+                        context: "starting java",
+                        source,
+                    },
+                }
             })?;
         self.child = Some(child);
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
             // The answer contains "Mode:" once the server serves. Another process may have taken the port, so check this one too.
-            let is_serving = self.four_letter_word("srvr").await.is_ok_and(|answer| answer.contains("Mode:"));
+            let is_serving = self
+                .four_letter_word("srvr")
+                .await
+                .is_ok_and(|answer| answer.contains("Mode:"));
             if !self.is_running() {
                 self.child = None;
                 return Err(Error::Exited(self.log()));
@@ -307,7 +345,9 @@ fn find_java() -> PathBuf {
 fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, Error> {
     let home = match home {
         Some(home) => Some(home.to_owned()),
-        None => std::env::var_os("ZOOKEEPER_HOME").filter(|home| !home.is_empty()).map(PathBuf::from),
+        None => std::env::var_os("ZOOKEEPER_HOME")
+            .filter(|home| !home.is_empty())
+            .map(PathBuf::from),
     };
     match home {
         Some(home) => distribution_class_path(&home),
@@ -334,7 +374,12 @@ fn debian_class_path(java: &Path, admin_server: bool) -> Result<OsString, Error>
     if admin_server && !servlet.is_file() {
         return Err(Error::NoServletApi);
     }
-    join_class_path(&[zookeeper, servlet, java.join("netty-codec.jar"), java.join("slf4j-simple.jar")])
+    join_class_path(&[
+        zookeeper,
+        servlet,
+        java.join("netty-codec.jar"),
+        java.join("slf4j-simple.jar"),
+    ])
 }
 
 /// Fails if the name of the directory contains a colon.
@@ -360,7 +405,10 @@ fn free_port(address: IpAddr) -> Result<u16, Error> {
     TcpListener::bind((address, 0))
         .and_then(|listener| listener.local_addr())
         .map(|address| address.port())
-        .map_err(|source| Error::Io { context: "looking for a free port", source })
+        .map_err(|source| Error::Io {
+            context: "looking for a free port",
+            source,
+        })
 }
 
 #[cfg(test)]
@@ -370,10 +418,18 @@ mod tests {
     #[tokio::test]
     async fn error_names_the_directory_without_zookeeper() {
         let home = tempfile::tempdir().unwrap();
-        let options = Options { home: Some(home.path().to_owned()), ..Options::default() };
+        let options = Options {
+            home: Some(home.path().to_owned()),
+            ..Options::default()
+        };
         let error = PrivateZooKeeper::start(options).await.unwrap_err();
         assert!(matches!(error, Error::NoZooKeeperIn(_)), "{error}");
-        assert!(error.to_string().contains(&home.path().display().to_string()), "{error}");
+        assert!(
+            error
+                .to_string()
+                .contains(&home.path().display().to_string()),
+            "{error}"
+        );
     }
 
     #[test]
@@ -382,7 +438,10 @@ mod tests {
             let home = tempfile::tempdir().unwrap();
             fs::create_dir(home.path().join("lib")).unwrap();
             fs::write(home.path().join("lib/zookeeper-jute-3.9.3.jar"), "").unwrap();
-            assert!(matches!(distribution_class_path(home.path()), Err(Error::NoZooKeeperIn(_))));
+            assert!(matches!(
+                distribution_class_path(home.path()),
+                Err(Error::NoZooKeeperIn(_))
+            ));
             fs::write(home.path().join(folder).join("zookeeper-3.9.3.jar"), "").unwrap();
             let found = distribution_class_path(home.path()).unwrap();
             assert!(found.to_string_lossy().contains("lib/*"));
@@ -393,7 +452,10 @@ mod tests {
     fn missing_package_is_named_in_the_error() {
         let java = tempfile::tempdir().unwrap();
         let error = debian_class_path(java.path(), false).unwrap_err();
-        assert!(error.to_string().contains("apt install zookeeper"), "{error}");
+        assert!(
+            error.to_string().contains("apt install zookeeper"),
+            "{error}"
+        );
         fs::write(java.path().join("zookeeper.jar"), "").unwrap();
         let error = debian_class_path(java.path(), true).unwrap_err();
         assert!(error.to_string().contains("libservlet-api-java"), "{error}");

@@ -56,7 +56,8 @@ impl Catalog {
         let (mut catalog, _) = Self::indexed(tree, declarations);
         for (path, names, confidence) in locks {
             let directory = Directory::at(tree, &catalog.member_indexes, path);
-            let lock = directory.and_then(|directory| lock_by_recipe(&directory, names, confidence));
+            let lock =
+                directory.and_then(|directory| lock_by_recipe(&directory, names, confidence));
             store(&mut catalog.locks, path, lock);
         }
         catalog
@@ -64,19 +65,29 @@ impl Catalog {
 
     /// A catalogue without locks and queues, and the directories to examine for them.
     fn indexed(tree: &Tree, declarations: Arc<Declarations>) -> (Self, BTreeSet<ZnodePath>) {
-        let mut catalog = Self { declarations, ..Self::default() };
+        let mut catalog = Self {
+            declarations,
+            ..Self::default()
+        };
         let mut changed = BTreeSet::new();
         let mut open = vec![(ZnodePath::root(), tree.root())];
         while let Some((path, znode)) = open.pop() {
             catalog.ephemerals.add(&path, znode);
             catalog.directories.add(&path, znode);
             // Most znodes are irrelevant, and building their paths would be expensive.
-            let relevant =
-                znode.child_map().iter().filter(|(name, child)| catalog.is_relevant(name, child.znode()));
-            open.extend(relevant.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))));
+            let relevant = znode
+                .child_map()
+                .iter()
+                .filter(|(name, child)| catalog.is_relevant(name, child.znode()));
+            open.extend(
+                relevant.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))),
+            );
             let declared = catalog.declarations.of(&path);
             let is_leaf = znode.child_count() == 0 && declared.is_none();
-            if is_leaf && !path.name().ends_with(INNER_LOCK_SUFFIX) && !may_be_single_lock(&path, znode) {
+            if is_leaf
+                && !path.name().ends_with(INNER_LOCK_SUFFIX)
+                && !may_be_single_lock(&path, znode)
+            {
                 continue;
             }
             if let Some(index) = MemberIndex::of(&path, znode, declared) {
@@ -112,14 +123,21 @@ impl Catalog {
     ) -> BTreeSet<ZnodePath> {
         if Self::is_first_scan(before, after) {
             *self = Self::of(after, self.declarations.clone());
-            return self.locks.keys().chain(self.queues.keys()).cloned().collect();
+            return self
+                .locks
+                .keys()
+                .chain(self.queues.keys())
+                .cloned()
+                .collect();
         }
         let mut changed = BTreeSet::new();
         let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
             dependent_directories(path, &mut changed);
             self.ephemerals.update(path, before, after);
-            if !self.watching_predecessors.is_empty() && !self.watches_predecessors(path, after.get(path)) {
+            if !self.watching_predecessors.is_empty()
+                && !self.watches_predecessors(path, after.get(path))
+            {
                 self.watching_predecessors.remove(path);
             }
             if !self.declarations.is_empty() {
@@ -129,7 +147,12 @@ impl Catalog {
         }
         for (directory, names) in &children {
             dependent_directories(directory, &mut changed);
-            self.update_members(before.get(directory), after.get(directory), directory, names);
+            self.update_members(
+                before.get(directory),
+                after.get(directory),
+                directory,
+                names,
+            );
         }
         self.directories.update(before, after, differences);
         self.detect_at(after, &changed);
@@ -144,13 +167,21 @@ impl Catalog {
     ) -> BTreeSet<ZnodePath> {
         let mut changed = BTreeSet::new();
         let mut directories = declarations.directories(tree);
-        let declared = self.member_indexes.iter().filter(|(_, index)| index.declared.is_some());
+        let declared = self
+            .member_indexes
+            .iter()
+            .filter(|(_, index)| index.declared.is_some());
         directories.extend(declared.map(|(path, _)| path.clone()));
         for path in &directories {
             let new = declarations.of(path);
-            let old = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
+            let old = self
+                .member_indexes
+                .get(path)
+                .and_then(|index| index.declared.as_ref());
             if old != new {
-                let index = tree.get(path).and_then(|znode| MemberIndex::of(path, znode, new));
+                let index = tree
+                    .get(path)
+                    .and_then(|znode| MemberIndex::of(path, znode, new));
                 set_entry(&mut self.member_indexes, path, index);
                 dependent_directories(path, &mut changed);
             }
@@ -161,10 +192,16 @@ impl Catalog {
     }
 
     /// Marks directories whose members watch their predecessors according to the servers. They may be locks.
-    pub(crate) fn mark_watching_predecessors(&mut self, tree: &Tree, directories: &BTreeSet<ZnodePath>) {
+    pub(crate) fn mark_watching_predecessors(
+        &mut self,
+        tree: &Tree,
+        directories: &BTreeSet<ZnodePath>,
+    ) {
         for path in directories {
-            if let (Some(znode), Some(index)) = (tree.get(path), self.member_indexes.get_mut(path)) {
-                self.watching_predecessors.insert(path.clone(), znode.stat().czxid);
+            if let (Some(znode), Some(index)) = (tree.get(path), self.member_indexes.get_mut(path))
+            {
+                self.watching_predecessors
+                    .insert(path.clone(), znode.stat().czxid);
                 Arc::make_mut(index).watches_predecessors = true;
             }
         }
@@ -176,7 +213,11 @@ impl Catalog {
         known.is_some() && known == znode.map(|znode| &znode.stat().czxid)
     }
 
-    pub(crate) fn directory<'a>(&'a self, tree: &'a Tree, path: &'a ZnodePath) -> Option<Directory<'a>> {
+    pub(crate) fn directory<'a>(
+        &'a self,
+        tree: &'a Tree,
+        path: &'a ZnodePath,
+    ) -> Option<Directory<'a>> {
         Directory::at(tree, &self.member_indexes, path)
     }
 
@@ -193,8 +234,8 @@ impl Catalog {
         let declared = self.declarations.of(path).cloned();
         let is_declared = declared.is_some() && after.is_some();
         let watches_predecessors = self.watches_predecessors(path, after);
-        let mut changed =
-            index.declared.is_some() != is_declared || index.watches_predecessors != watches_predecessors;
+        let mut changed = index.declared.is_some() != is_declared
+            || index.watches_predecessors != watches_predecessors;
         index.declared = declared.clone().filter(|_| is_declared);
         index.watches_predecessors = watches_predecessors;
         for name in names {
@@ -215,7 +256,11 @@ impl Catalog {
             }
         }
         if changed {
-            set_entry(&mut self.member_indexes, path, (!index.is_empty()).then(|| Arc::new(index)));
+            set_entry(
+                &mut self.member_indexes,
+                path,
+                (!index.is_empty()).then(|| Arc::new(index)),
+            );
         }
     }
 
@@ -243,6 +288,10 @@ fn store<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, va
 /// Adds 1 to the count of a key, or subtracts it. Keys with the count 0 are not stored.
 fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: &K, add: bool) {
     let count = counts.get(key).copied().unwrap_or(0);
-    let count = if add { count.saturating_add(1) } else { count.saturating_sub(1) };
+    let count = if add {
+        count.saturating_add(1)
+    } else {
+        count.saturating_sub(1)
+    };
     set_entry(counts, key, (count > 0).then_some(count));
 }

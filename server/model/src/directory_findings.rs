@@ -31,11 +31,20 @@ pub(crate) fn lock_finding(
     sentence: String,
     members: Vec<ZnodePath>,
 ) -> Finding {
-    Finding::new(code, severity, FindingSubject::Lock(lock.clone()), sentence, members)
+    Finding::new(
+        code,
+        severity,
+        FindingSubject::Lock(lock.clone()),
+        sentence,
+        members,
+    )
 }
 
 pub(crate) fn of_directory(path: &ZnodePath, znode: &Znode) -> Vec<Finding> {
-    sequence_end(path, znode).into_iter().chain(list_size(path, znode)).collect()
+    sequence_end(path, znode)
+        .into_iter()
+        .chain(list_size(path, znode))
+        .collect()
 }
 
 /// The approximate size of the reply to `getChildren2`. It is estimated from the first and last names, because members of one kind have
@@ -46,9 +55,13 @@ pub(crate) fn list_bytes(znode: &Znode) -> usize {
     const ENVELOPE_BYTES: usize = 88;
     const LENGTH_BYTES: usize = 4;
     let names = znode.child_map();
-    let sample = names.iter().take(SAMPLE_SIZE).chain(names.iter().rev().take(SAMPLE_SIZE));
-    let (count, bytes) =
-        sample.fold((0, 0), |(count, bytes), (name, _)| (count + 1, bytes + name.len() + LENGTH_BYTES));
+    let sample = names
+        .iter()
+        .take(SAMPLE_SIZE)
+        .chain(names.iter().rev().take(SAMPLE_SIZE));
+    let (count, bytes) = sample.fold((0, 0), |(count, bytes), (name, _)| {
+        (count + 1, bytes + name.len() + LENGTH_BYTES)
+    });
     (names.len() * bytes).checked_div(count).unwrap_or(0) + ENVELOPE_BYTES
 }
 
@@ -57,7 +70,9 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     let (severity, problem) = match next {
         SEQUENCE_END.. => (
             Severity::Critical,
-            format!("The sequence numbers of this directory are used up. They stay at {SEQUENCE_END}, so"),
+            format!(
+                "The sequence numbers of this directory are used up. They stay at {SEQUENCE_END}, so"
+            ),
         ),
         SEQUENCE_WARNING.. => (
             Severity::Warn,
@@ -71,7 +86,13 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
     );
     let subject = FindingSubject::Directory(path.clone());
-    Some(Finding::new("sequence_end", severity, subject, sentence, vec![path.clone()]))
+    Some(Finding::new(
+        "sequence_end",
+        severity,
+        subject,
+        sentence,
+        vec![path.clone()],
+    ))
 }
 
 /// The severity changes in steps of a tenth, so the finding does not change with every child.
@@ -89,50 +110,81 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         ),
         _ => (
             Severity::Critical,
-            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails".to_owned(),
+            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails"
+                .to_owned(),
         ),
     };
     let sentence = format!(
         "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client."
     );
     let subject = FindingSubject::Directory(path.clone());
-    Some(Finding::new("list_size", severity, subject, sentence, vec![path.clone()]))
+    Some(Finding::new(
+        "list_size",
+        severity,
+        subject,
+        sentence,
+        vec![path.clone()],
+    ))
 }
 
 /// Reports a child that is not an item, with its effect on consumers.
-pub(crate) fn foreign_item(queue: &Directory<'_>, items: &ZnodePath, kind: MemberKind) -> Option<Finding> {
+pub(crate) fn foreign_item(
+    queue: &Directory<'_>,
+    items: &ZnodePath,
+    kind: MemberKind,
+) -> Option<Finding> {
     let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
     let subject = FindingSubject::Queue(queue.path.clone());
-    let members = name.and_then(|name| items.child(name).ok()).into_iter().collect();
+    let members = name
+        .and_then(|name| items.child(name).ok())
+        .into_iter()
+        .collect();
     if let Some(name) = name.filter(|name| has_two_numbers(name)) {
         let sentence = format!(
             "{name} ends with several sequence numbers: a consumer returned this item, and another number was appended to its name \
              (CURATOR-56). Consumers ignore it now. Add its data as a new item, and delete this one."
         );
-        return Some(Finding::new("growing_name", Severity::Warn, subject, sentence, members));
+        return Some(Finding::new(
+            "growing_name",
+            Severity::Warn,
+            subject,
+            sentence,
+            members,
+        ));
     }
     let (severity, consequence) = match kind {
-        MemberKind::KazooEntry => {
-            (Severity::Warn, "kazoo's consumers take it like an item. Delete the child.")
-        }
+        MemberKind::KazooEntry => (
+            Severity::Warn,
+            "kazoo's consumers take it like an item. Delete the child.",
+        ),
         kind if kind.is_declared() => (Severity::Info, NOT_DECLARED),
         _ => (Severity::Info, "The consumers ignore it."),
     };
     let sentence = describe_foreign(count, name, "producer", consequence);
-    Some(Finding::new("foreign_child", severity, subject, sentence, members))
+    Some(Finding::new(
+        "foreign_child",
+        severity,
+        subject,
+        sentence,
+        members,
+    ))
 }
 
 /// Describes children of a lock or queue that its clients did not create: their number, and the name of one.
 fn describe_foreign(count: usize, name: Option<&str>, creator: &str, consequence: &str) -> String {
     let children = if count == 1 { "one child" } else { "children" };
     let example = name.unwrap_or("one of them");
-    format!("This directory has {children} that no {creator} created, for example {example}. {consequence}")
+    format!(
+        "This directory has {children} that no {creator} created, for example {example}. {consequence}"
+    )
 }
 
 /// Whether a name ends with two sequence numbers or more.
 fn has_two_numbers(name: &str) -> bool {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
-    let is_item = ["queue-", "qn-", "entry-"].iter().any(|prefix| name.starts_with(prefix));
+    let is_item = ["queue-", "qn-", "entry-"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix));
     is_item && digits >= 20 && digits.is_multiple_of(10)
 }
 
@@ -145,21 +197,43 @@ mod tests {
     fn findings(created: i32, children: usize, name_length: usize) -> Vec<(String, Severity)> {
         let path = ZnodePath::parse("/d").unwrap();
         let mut tree = Tree::default();
-        let stat = Stat { cversion: created, num_children: created, ..Stat::default() };
-        tree.put(&path, Record { stat, ..Record::default() });
+        let stat = Stat {
+            cversion: created,
+            num_children: created,
+            ..Stat::default()
+        };
+        tree.put(
+            &path,
+            Record {
+                stat,
+                ..Record::default()
+            },
+        );
         for child in 0..children {
-            tree.put(&path.child(&format!("{child:0name_length$}")).unwrap(), Record::default());
+            tree.put(
+                &path.child(&format!("{child:0name_length$}")).unwrap(),
+                Record::default(),
+            );
         }
         let found = of_directory(&path, tree.get(&path).unwrap());
-        found.into_iter().map(|finding| (finding.code, finding.severity)).collect()
+        found
+            .into_iter()
+            .map(|finding| (finding.code, finding.severity))
+            .collect()
     }
 
     #[test]
     fn sequence_numbers_are_reported_before_they_end() {
         let found = |created| findings(created, 0, 9);
         assert_eq!(found(1_999_999_999), []);
-        assert_eq!(found(2_000_000_001), [("sequence_end".to_owned(), Severity::Warn)]);
-        assert_eq!(found(i32::MAX), [("sequence_end".to_owned(), Severity::Critical)]);
+        assert_eq!(
+            found(2_000_000_001),
+            [("sequence_end".to_owned(), Severity::Warn)]
+        );
+        assert_eq!(
+            found(i32::MAX),
+            [("sequence_end".to_owned(), Severity::Critical)]
+        );
     }
 
     #[test]

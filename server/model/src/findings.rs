@@ -51,18 +51,32 @@ pub(crate) struct Findings {
 impl Findings {
     pub(crate) fn of(state: &ClusterState, waits: &WaitAnalysis) -> Self {
         let locks = state.catalog.locks.values().flat_map(|lock| &lock.findings);
-        let queues = state.catalog.queues.values().flat_map(|queue| &queue.findings);
-        let samples = state.queue_samples.values().flat_map(|queue| &queue.findings);
+        let queues = state
+            .catalog
+            .queues
+            .values()
+            .flat_map(|queue| &queue.findings);
+        let samples = state
+            .queue_samples
+            .values()
+            .flat_map(|queue| &queue.findings);
         let mut all: Vec<Finding> = locks.chain(queues).chain(samples).cloned().collect();
         let directories = state.catalog.directories.findings();
         all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
-        all.extend(waits.deadlocks().filter(|deadlock| deadlock.confirmed).map(deadlock));
+        all.extend(
+            waits
+                .deadlocks()
+                .filter(|deadlock| deadlock.confirmed)
+                .map(deadlock),
+        );
         for check in CHECKS {
             check(state, &mut all);
         }
         all.sort_by(|a, b| {
             let worst_first = b.severity.cmp(&a.severity);
-            worst_first.then_with(|| (&a.code, &a.about, &a.sentence).cmp(&(&b.code, &b.about, &b.sentence)))
+            worst_first.then_with(|| {
+                (&a.code, &a.about, &a.sentence).cmp(&(&b.code, &b.about, &b.sentence))
+            })
         });
         let mut by_path: BTreeMap<ZnodePath, Vec<usize>> = BTreeMap::new();
         for (index, finding) in all.iter().enumerate() {
@@ -117,7 +131,12 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
     let members = &deadlock.members;
     let named = members.iter().take(MAX_NAMED);
     let mut chain: Vec<String> = named
-        .map(|member| format!("{} holds {} and waits for {}", member.session, member.holds, member.waits_for))
+        .map(|member| {
+            format!(
+                "{} holds {} and waits for {}",
+                member.session, member.holds, member.waits_for
+            )
+        })
         .collect();
     if members.len() > MAX_NAMED {
         chain.push(format!("and so on; {} sessions in total", members.len()));
@@ -135,21 +154,37 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
     let sessions = members.iter().map(|member| member.session).collect();
     // The visibility of the finding depends on these paths, and the sentence names every lock.
     let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
-    let evidence = victim.chain(members.iter().map(|member| member.holds.clone())).collect();
-    Finding::new("deadlock", Severity::Critical, FindingSubject::Sessions(sessions), sentence, evidence)
+    let evidence = victim
+        .chain(members.iter().map(|member| member.holds.clone()))
+        .collect();
+    Finding::new(
+        "deadlock",
+        Severity::Critical,
+        FindingSubject::Sessions(sessions),
+        sentence,
+        evidence,
+    )
 }
 
 /// A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone
 /// (observed with 3.9.5).
 fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
-    let Some(Rollback { at, from, to }) = state.info.rollback else { return };
+    let Some(Rollback { at, from, to }) = state.info.rollback else {
+        return;
+    };
     let sentence = format!(
         "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and is now {to}. It was probably restored from a \
          backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
          clients that were connected before."
     );
     let subject = FindingSubject::Directory(ZnodePath::root());
-    found.push(Finding::new("zxid_went_back", Severity::Critical, subject, sentence, Vec::new()));
+    found.push(Finding::new(
+        "zxid_went_back",
+        Severity::Critical,
+        subject,
+        sentence,
+        Vec::new(),
+    ));
 }
 
 /// Directories of unused locks. There is one finding for each parent.
@@ -158,11 +193,16 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 256;
     let parents = state.catalog.directories.left_over.iter();
     for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
-        let Some(directory) = state.tree.get(path) else { continue };
-        let is_old = |created: Timestamp| state.seconds_since(created) >= state.thresholds.left_over;
+        let Some(directory) = state.tree.get(path) else {
+            continue;
+        };
+        let is_old =
+            |created: Timestamp| state.seconds_since(created) >= state.thresholds.left_over;
         let mut children = directory.children().take(MAX_SCANNED);
         let old = children.find(|(_, child)| is_left_over(child) && is_old(child.stat().ctime));
-        let Some((name, first)) = old.filter(|_| has_lock(state, path)) else { continue };
+        let Some((name, first)) = old.filter(|_| has_lock(state, path)) else {
+            continue;
+        };
         let sentence = format!(
             "This directory contains {count} empty directories of unused locks, for example {name}, created at {}. Their library never \
              deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
@@ -171,16 +211,34 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
         );
         let members = path.child(name).into_iter().collect();
         let subject = FindingSubject::Directory(path.clone());
-        found.push(Finding::new("left_over_directories", Severity::Info, subject, sentence, members));
+        found.push(Finding::new(
+            "left_over_directories",
+            Severity::Info,
+            subject,
+            sentence,
+            members,
+        ));
     }
 }
 
 /// Whether a child of the directory is or was a lock. Otherwise its empty children are not considered unused locks.
 fn has_lock(state: &ClusterState, path: &ZnodePath) -> bool {
     const MAX_SCANNED: usize = 64;
-    let Ok(first) = path.child("!") else { return false };
-    let known = state.catalog.locks.range(first.clone()..).map(|(lock, _)| lock).take(MAX_SCANNED);
-    let idle = state.history.idle_locks.range(first..).map(|(lock, _)| lock).take(MAX_SCANNED);
+    let Ok(first) = path.child("!") else {
+        return false;
+    };
+    let known = state
+        .catalog
+        .locks
+        .range(first.clone()..)
+        .map(|(lock, _)| lock)
+        .take(MAX_SCANNED);
+    let idle = state
+        .history
+        .idle_locks
+        .range(first..)
+        .map(|(lock, _)| lock)
+        .take(MAX_SCANNED);
     let is_below = |lock: &&ZnodePath| lock.is_within(path);
     let is_child = |lock: &ZnodePath| lock.parent().as_ref() == Some(path);
     known.take_while(is_below).any(is_child) || idle.take_while(is_below).any(is_child)

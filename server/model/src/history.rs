@@ -99,7 +99,9 @@ pub(crate) struct Change<'a> {
 
 impl History {
     pub(crate) fn update(&mut self, change: &Change<'_>) {
-        let Change { catalog, changed, .. } = *change;
+        let Change {
+            catalog, changed, ..
+        } = *change;
         for path in changed {
             let was_followed =
                 change.old_catalog.locks.contains_key(path) || self.idle_locks.contains_key(path);
@@ -115,12 +117,25 @@ impl History {
     }
 
     fn observe_items(&mut self, change: &Change<'_>) {
-        let Change { old_tree, old_catalog, tree, catalog, changed, .. } = *change;
+        let Change {
+            old_tree,
+            old_catalog,
+            tree,
+            catalog,
+            changed,
+            ..
+        } = *change;
         let queue_at = |path: &ZnodePath| {
-            let queue = catalog.queues.get(path).or_else(|| old_catalog.queues.get(path));
+            let queue = catalog
+                .queues
+                .get(path)
+                .or_else(|| old_catalog.queues.get(path));
             queue.or_else(|| self.idle_queues.get(path)).cloned()
         };
-        let queues: Vec<_> = changed.iter().filter_map(|path| Some((path, queue_at(path)?))).collect();
+        let queues: Vec<_> = changed
+            .iter()
+            .filter_map(|path| Some((path, queue_at(path)?)))
+            .collect();
         if queues.is_empty() {
             return;
         }
@@ -136,25 +151,44 @@ impl History {
             }
             let mut items = self.returning_items.get(path).cloned().unwrap_or_default();
             items.update(&queue, &names, old_tree, tree, change.at);
-            set_entry(&mut self.returning_items, path, (!items.is_empty()).then_some(items));
+            set_entry(
+                &mut self.returning_items,
+                path,
+                (!items.is_empty()).then_some(items),
+            );
         }
     }
 
     /// Remembers the locks and queues whose directories became empty, until they are deleted or recognised again.
     fn observe_idle(&mut self, path: &ZnodePath, change: &Change<'_>) {
-        let Change { old_catalog: before, tree, catalog, .. } = *change;
+        let Change {
+            old_catalog: before,
+            tree,
+            catalog,
+            ..
+        } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
         // A directory that the console may not read only seems to be empty.
         let znode = tree.get(path).filter(|znode| !is_known && znode.readable());
         // A declared directory is recognised even if it is empty.
-        let lock = before.locks.get(path).filter(|lock| lock.recipe.declared.is_none());
-        let lock = lock.or_else(|| self.idle_locks.get(path)).map(|lock| lock.idle());
+        let lock = before
+            .locks
+            .get(path)
+            .filter(|lock| lock.recipe.declared.is_none());
+        let lock = lock
+            .or_else(|| self.idle_locks.get(path))
+            .map(|lock| lock.idle());
         let lock = lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode)));
         set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
         if znode.is_none_or(|znode| znode.child_count() != 0) {
             self.idle_queues.remove(path);
-        } else if let Some(queue) = before.queues.get(path).filter(|queue| queue.recipe.declared.is_none()) {
-            self.idle_queues.insert(path.clone(), Arc::new(queue.idle()));
+        } else if let Some(queue) = before
+            .queues
+            .get(path)
+            .filter(|queue| queue.recipe.declared.is_none())
+        {
+            self.idle_queues
+                .insert(path.clone(), Arc::new(queue.idle()));
         }
     }
 
@@ -165,10 +199,17 @@ impl History {
         };
         let known = self.orphans.get(path).cloned().unwrap_or_default();
         let since = |orphan: &OrphanedClaim| {
-            known.iter().find(|(other, _)| other == orphan).map_or(at, |(_, since)| *since)
+            known
+                .iter()
+                .find(|(other, _)| other == orphan)
+                .map_or(at, |(_, since)| *since)
         };
-        let orphans =
-            queue.taken_items.orphans.iter().map(|orphan| (orphan.clone(), since(orphan))).collect();
+        let orphans = queue
+            .taken_items
+            .orphans
+            .iter()
+            .map(|orphan| (orphan.clone(), since(orphan)))
+            .collect();
         self.orphans.insert(path.clone(), Arc::new(orphans));
     }
 
@@ -176,25 +217,37 @@ impl History {
         let lock = change.catalog.locks.get(path);
         let lock = lock.and_then(|lock| Some((lock, change.catalog.directory(change.tree, path)?)));
         let stalled = lock.and_then(|(lock, directory)| stalled_lease(&directory, lock, change.at));
-        if stalled.as_ref().map(|new| new.czxid) != self.stalled_leases.get(path).map(|old| old.czxid) {
+        if stalled.as_ref().map(|new| new.czxid)
+            != self.stalled_leases.get(path).map(|old| old.czxid)
+        {
             set_entry(&mut self.stalled_leases, path, stalled);
         }
-        let Some(holder) = lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop()) else {
+        let Some(holder) =
+            lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop())
+        else {
             self.tenures.remove(path);
             return;
         };
         // Znodes without a czxid differ in the time at which the console first saw them.
-        let known = self
-            .tenures
-            .get(path)
-            .filter(|tenure| holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created);
-        if known.is_some_and(|tenure| tenure.holder == holder.path && tenure.czxid == holder.czxid) {
+        let known = self.tenures.get(path).filter(|tenure| {
+            holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created
+        });
+        if known.is_some_and(|tenure| tenure.holder == holder.path && tenure.czxid == holder.czxid)
+        {
             return;
         }
         // No event reports a private holder, so a new lock may have been held for a while.
         let seen = change.is_complete && (holder.has_stat() || was_followed);
         let since = if seen { change.at } else { holder.created };
-        self.tenures.insert(path.clone(), Tenure { holder: holder.path, czxid: holder.czxid, since, seen });
+        self.tenures.insert(
+            path.clone(),
+            Tenure {
+                holder: holder.path,
+                czxid: holder.czxid,
+                since,
+                seen,
+            },
+        );
     }
 
     /// Called once a second.
@@ -204,26 +257,47 @@ impl History {
             flow.take_sample(queue, tree, at);
             flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
         }
-        for (path, items) in self.returning_items.clone().iter().filter(|(_, items)| items.has_old(at)) {
+        for (path, items) in self
+            .returning_items
+            .clone()
+            .iter()
+            .filter(|(_, items)| items.has_old(at))
+        {
             let mut items = items.clone();
             items.forget_old(at);
-            set_entry(&mut self.returning_items, path, (!items.is_empty()).then_some(items));
+            set_entry(
+                &mut self.returning_items,
+                path,
+                (!items.is_empty()).then_some(items),
+            );
         }
     }
 }
 
 /// A pending Curator lease that should have been granted, because another lease was returned after its creation.
-fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock, since: Timestamp) -> Option<StalledLease> {
+fn stalled_lease(
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    since: Timestamp,
+) -> Option<StalledLease> {
     if lock.rule != HolderRule::CuratorSemaphore {
         return None;
     }
-    let first = lock.rule.waiters(directory, 1).pop().filter(|first| first.state == MemberState::Pending)?;
+    let first = lock
+        .rule
+        .waiters(directory, 1)
+        .pop()
+        .filter(|first| first.state == MemberState::Pending)?;
     if !first.has_stat() {
         return None;
     }
     let leases = directory.tree.get(&first.path.parent()?)?.stat();
     // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
-    (leases.pzxid > first.czxid).then_some(StalledLease { lease: first.path, czxid: first.czxid, since })
+    (leases.pzxid > first.czxid).then_some(StalledLease {
+        lease: first.path,
+        czxid: first.czxid,
+        since,
+    })
 }
 
 impl QueueFlow {
@@ -243,22 +317,40 @@ impl QueueFlow {
             (self.stalled_since, self.head) = (None, None);
             return;
         };
-        let before = self.samples.iter().rev().nth(1).map(|sample| sample.deleted);
+        let before = self
+            .samples
+            .iter()
+            .rev()
+            .nth(1)
+            .map(|sample| sample.deleted);
         if before != Some(last.deleted) || self.stalled_since.is_none() {
             self.stalled_since = Some(at);
         }
         let id = (first.czxid, first.sequence);
         if self.head.is_none_or(|head| head.id != id) {
-            self.head = Some(HeadItem { id, since: at, deleted: last.deleted });
+            self.head = Some(HeadItem {
+                id,
+                since: at,
+                deleted: last.deleted,
+            });
         }
     }
 
     fn take_sample(&mut self, queue: &DetectedQueue, tree: &Tree, at: Timestamp) {
-        let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else { return };
+        let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
+            return;
+        };
         if self.czxid != stat.czxid {
-            *self = Self { czxid: stat.czxid, ..Self::default() };
+            *self = Self {
+                czxid: stat.czxid,
+                ..Self::default()
+            };
         }
-        let sample = Sample { at, created: stat.children_created(), deleted: stat.children_deleted() };
+        let sample = Sample {
+            at,
+            created: stat.children_created(),
+            deleted: stat.children_deleted(),
+        };
         self.samples.push_back(sample);
         let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
         while self.samples.len() > 2 && self.samples.get(1).is_some_and(is_old) {
@@ -267,8 +359,9 @@ impl QueueFlow {
         if let Some(first) = self.samples.front().filter(|first| first.at < at) {
             let seconds = first.at.millis_until(at) as f64 / 1_000.0;
             // Two decimals, so a constant rate does not change all the time.
-            let rate =
-                |now: u32, then: u32| (f64::from(now.wrapping_sub(then)) / seconds * 100.0).round() / 100.0;
+            let rate = |now: u32, then: u32| {
+                (f64::from(now.wrapping_sub(then)) / seconds * 100.0).round() / 100.0
+            };
             self.in_rate = Some(rate(sample.created, first.created));
             self.out_rate = Some(rate(sample.deleted, first.deleted));
         }

@@ -24,7 +24,10 @@ pub(crate) enum HolderRule {
     /// Like `First`, for a lock that several libraries share. They all sort by the sequence number.
     FirstOfSeveral,
     /// The readers before the first writer hold, or that writer alone.
-    ReadWrite { members: MemberKind, readers: ReaderRule },
+    ReadWrite {
+        members: MemberKind,
+        readers: ReaderRule,
+    },
     /// The first `capacity` members hold.
     FirstFew { members: MemberKind, capacity: u32 },
     /// All members hold.
@@ -84,7 +87,9 @@ impl HolderRule {
     }
 
     pub(crate) fn counts(&self, directory: &Directory<'_>) -> LockCounts {
-        let Some(contenders) = self.contenders(directory) else { return LockCounts::default() };
+        let Some(contenders) = self.contenders(directory) else {
+            return LockCounts::default();
+        };
         let mut counts = contenders.counts();
         if counts.blocked > 0 && counts.waiting_since.is_none() {
             counts.waiting_since = contenders.waiters(1).first().map(|member| member.created);
@@ -94,12 +99,16 @@ impl HolderRule {
 
     /// The first holders, in their order.
     pub(crate) fn holders(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
-        self.contenders(directory).map(|contenders| contenders.holders(limit)).unwrap_or_default()
+        self.contenders(directory)
+            .map(|contenders| contenders.holders(limit))
+            .unwrap_or_default()
     }
 
     /// The first waiters, the next holder first.
     pub(crate) fn waiters(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
-        self.contenders(directory).map(|contenders| contenders.waiters(limit)).unwrap_or_default()
+        self.contenders(directory)
+            .map(|contenders| contenders.waiters(limit))
+            .unwrap_or_default()
     }
 
     pub(crate) fn member(&self, directory: &Directory<'_>, path: &ZnodePath) -> Option<Member> {
@@ -109,7 +118,9 @@ impl HolderRule {
     /// The maximum number of holders, if it is known.
     pub(crate) fn capacity(&self, directory: &Directory<'_>) -> Option<u32> {
         match self {
-            Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
+            Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => {
+                Some(1)
+            }
             Self::FirstFew { capacity, .. } => Some(*capacity),
             Self::KazooSemaphore => kazoo_limit(directory.znode),
             // Curator does not store the capacity. A pending lease reveals it, because all other leases are then held.
@@ -140,7 +151,10 @@ impl HolderRule {
             | Self::Group(members)
             | Self::Barrier(members) => Some(members).filter(|kind| *kind != MemberKind::Ephemeral),
             Self::KazooSemaphore => Some(MemberKind::KazooLease),
-            Self::FirstOfSeveral | Self::CuratorSemaphore | Self::Znode { .. } | Self::Child { .. } => None,
+            Self::FirstOfSeveral
+            | Self::CuratorSemaphore
+            | Self::Znode { .. }
+            | Self::Child { .. } => None,
         }
     }
 
@@ -151,7 +165,9 @@ impl HolderRule {
             Self::KazooSemaphore => [inner_lock_path(path), None],
             _ => [None, None],
         };
-        std::iter::once(path.clone()).chain(parts.into_iter().flatten()).collect()
+        std::iter::once(path.clone())
+            .chain(parts.into_iter().flatten())
+            .collect()
     }
 
     pub(crate) fn companion_name(&self) -> Option<&'static str> {
@@ -159,8 +175,14 @@ impl HolderRule {
     }
 
     /// When a lease ended by the clock of its holder, although its znode still exists.
-    pub(crate) fn lease_ended_at(&self, directory: &Directory<'_>, now: Timestamp) -> Option<Timestamp> {
-        let Self::Child { name, .. } = self else { return None };
+    pub(crate) fn lease_ended_at(
+        &self,
+        directory: &Directory<'_>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let Self::Child { name, .. } = self else {
+            return None;
+        };
         lease_end(directory.znode.child(name)?.data()).filter(|end| *end <= now)
     }
 
@@ -179,7 +201,9 @@ impl HolderRule {
     /// Whether each waiter sets a watch on its predecessor that the servers can list.
     pub(crate) fn watches_predecessor(&self) -> bool {
         match self {
-            Self::First { members, .. } | Self::ReadWrite { members, .. } => members.watches_predecessor(),
+            Self::First { members, .. } | Self::ReadWrite { members, .. } => {
+                members.watches_predecessor()
+            }
             Self::KazooSemaphore | Self::CuratorSemaphore => true,
             _ => false,
         }
@@ -188,33 +212,50 @@ impl HolderRule {
     fn contenders<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Contenders + 'a>> {
         let ordered = |kind, max_holders| OrderedLock::new(directory, &[kind], max_holders);
         Some(match *self {
-            Self::First { members, mode } => {
-                Box::new(OrderedLock { mode: Some(mode), ..ordered(members, 1) })
+            Self::First { members, mode } => Box::new(OrderedLock {
+                mode: Some(mode),
+                ..ordered(members, 1)
+            }),
+            Self::FirstOfSeveral => {
+                Box::new(OrderedLock::new(directory, &mixed_kinds(directory), 1))
             }
-            Self::FirstOfSeveral => Box::new(OrderedLock::new(directory, &mixed_kinds(directory), 1)),
             Self::FirstFew { members, capacity } => {
                 // Any holder that leaves makes room.
                 let waits_for = WaitsFor::Znode(Some(directory.path.clone()));
-                Box::new(OrderedLock { waits_for, ..ordered(members, capacity as usize) })
+                Box::new(OrderedLock {
+                    waits_for,
+                    ..ordered(members, capacity as usize)
+                })
             }
             Self::All(members) => Box::new(ordered(members, usize::MAX)),
-            Self::Group(members) => {
-                Box::new(OrderedLock { state: MemberState::Present, ..ordered(members, usize::MAX) })
-            }
+            Self::Group(members) => Box::new(OrderedLock {
+                state: MemberState::Present,
+                ..ordered(members, usize::MAX)
+            }),
             Self::Barrier(members) => {
                 let opener = members.companion_name()?;
-                let max_holders = if directory.znode.child(opener).is_some() { usize::MAX } else { 0 };
+                let max_holders = if directory.znode.child(opener).is_some() {
+                    usize::MAX
+                } else {
+                    0
+                };
                 let waits_for = WaitsFor::Znode(directory.path.child(opener).ok());
-                Box::new(OrderedLock { waits_for, ..ordered(members, max_holders) })
+                Box::new(OrderedLock {
+                    waits_for,
+                    ..ordered(members, max_holders)
+                })
             }
-            Self::ReadWrite { members, readers } => {
-                Box::new(ReadWrite { directory: MemberDirectory::of(directory, members)?, readers })
-            }
+            Self::ReadWrite { members, readers } => Box::new(ReadWrite {
+                directory: MemberDirectory::of(directory, members)?,
+                readers,
+            }),
             Self::KazooSemaphore => Box::new(Semaphore::kazoo(directory)),
             Self::CuratorSemaphore => Box::new(Semaphore::curator(directory)),
-            Self::Znode { mode } => {
-                Box::new(SingleZnode(single_holder(directory.path.clone(), directory.znode, mode)))
-            }
+            Self::Znode { mode } => Box::new(SingleZnode(single_holder(
+                directory.path.clone(),
+                directory.znode,
+                mode,
+            ))),
             Self::Child { name, mode } => {
                 let (path, znode) = directory.child(name)?;
                 Box::new(SingleZnode(single_holder(path, znode, mode)))
@@ -229,7 +270,11 @@ fn mixed_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
         let first = directory.members(*kind).and_then(Members::first);
         first.is_some_and(|position| position.name.contains("lock-"))
     };
-    let mut kinds = vec![MemberKind::CuratorLock, MemberKind::GoLock, MemberKind::ClientLock];
+    let mut kinds = vec![
+        MemberKind::CuratorLock,
+        MemberKind::GoLock,
+        MemberKind::ClientLock,
+    ];
     kinds.retain(has_lock_names);
     if kinds.len() > 1 { kinds } else { Vec::new() }
 }
@@ -249,7 +294,10 @@ struct SingleZnode(Member);
 
 impl Contenders for SingleZnode {
     fn counts(&self) -> LockCounts {
-        LockCounts { held_by: 1, ..LockCounts::default() }
+        LockCounts {
+            held_by: 1,
+            ..LockCounts::default()
+        }
     }
 
     fn holders(&self, limit: usize) -> Vec<Member> {
@@ -291,19 +339,36 @@ enum WaitsFor {
 
 impl<'a> OrderedLock<'a> {
     fn new(directory: &Directory<'a>, kinds: &[MemberKind], max_holders: usize) -> Self {
-        let directories = kinds.iter().filter_map(|kind| MemberDirectory::of(directory, *kind)).collect();
+        let directories = kinds
+            .iter()
+            .filter_map(|kind| MemberDirectory::of(directory, *kind))
+            .collect();
         let (state, waits_for) = (MemberState::Holding, WaitsFor::Predecessor);
-        Self { directories, mode: None, max_holders, state, waits_for }
+        Self {
+            directories,
+            mode: None,
+            max_holders,
+            state,
+            waits_for,
+        }
     }
 
     fn len(&self) -> usize {
-        self.directories.iter().map(|directory| directory.members.len()).sum()
+        self.directories
+            .iter()
+            .map(|directory| directory.members.len())
+            .sum()
     }
 
     fn positions(&self, skip: usize, limit: usize) -> Vec<(&'a Position, &MemberDirectory<'a>)> {
         let end = skip.saturating_add(limit);
         let first = self.directories.iter().flat_map(|directory| {
-            directory.members.ordered.iter().take(end).map(move |position| (position, directory))
+            directory
+                .members
+                .ordered
+                .iter()
+                .take(end)
+                .map(move |position| (position, directory))
         });
         let mut positions: Vec<(&Position, &MemberDirectory<'_>)> = first.collect();
         if self.directories.len() > 1 {
@@ -312,7 +377,12 @@ impl<'a> OrderedLock<'a> {
         positions.into_iter().skip(skip).take(limit).collect()
     }
 
-    fn to_member(&self, directory: &MemberDirectory<'_>, position: &Position, holds: bool) -> Option<Member> {
+    fn to_member(
+        &self,
+        directory: &MemberDirectory<'_>,
+        position: &Position,
+        holds: bool,
+    ) -> Option<Member> {
         let mode = self.mode.unwrap_or(position.mode);
         if holds {
             return directory.member(position, mode, self.state, None);
@@ -320,7 +390,10 @@ impl<'a> OrderedLock<'a> {
         let waits_for = match &self.waits_for {
             WaitsFor::Znode(path) => path.clone(),
             WaitsFor::Predecessor => {
-                let before = self.directories.iter().filter_map(|all| all.members.predecessor(position));
+                let before = self
+                    .directories
+                    .iter()
+                    .filter_map(|all| all.members.predecessor(position));
                 before.max().and_then(|before| directory.path_of(before))
             }
         };
@@ -329,7 +402,9 @@ impl<'a> OrderedLock<'a> {
 
     fn slice(&self, skip: usize, limit: usize, holds: bool) -> Vec<Member> {
         let positions = self.positions(skip, limit).into_iter();
-        positions.filter_map(|(position, directory)| self.to_member(directory, position, holds)).collect()
+        positions
+            .filter_map(|(position, directory)| self.to_member(directory, position, holds))
+            .collect()
     }
 }
 
@@ -337,7 +412,11 @@ impl Contenders for OrderedLock<'_> {
     fn counts(&self) -> LockCounts {
         let all = self.len();
         let held = all.min(self.max_holders);
-        LockCounts { held_by: saturating_u32(held), blocked: saturating_u32(all - held), waiting_since: None }
+        LockCounts {
+            held_by: saturating_u32(held),
+            blocked: saturating_u32(all - held),
+            waiting_since: None,
+        }
     }
 
     fn holders(&self, limit: usize) -> Vec<Member> {
@@ -353,7 +432,10 @@ impl Contenders for OrderedLock<'_> {
         let (directory, position) = self.directories.iter().find_map(find)?;
         // Either all members hold or only a few, so this is fast.
         let holds = self.max_holders >= self.len()
-            || self.positions(0, self.max_holders).iter().any(|(holder, _)| **holder == position);
+            || self
+                .positions(0, self.max_holders)
+                .iter()
+                .any(|(holder, _)| **holder == position);
         self.to_member(directory, &position, holds)
     }
 }
@@ -365,10 +447,16 @@ mod tests {
     #[test]
     fn lease_end_is_read_from_kazoo_data() {
         let data = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;
-        assert_eq!(lease_end(data).unwrap().to_string(), "2026-11-23T22:04:55.000Z");
-        for wrong in
-            [&b""[..], b"{}", b"7", br#"{"version": 2, "holder": "x", "end": "2026-11-23T22:04:55"}"#]
-        {
+        assert_eq!(
+            lease_end(data).unwrap().to_string(),
+            "2026-11-23T22:04:55.000Z"
+        );
+        for wrong in [
+            &b""[..],
+            b"{}",
+            b"7",
+            br#"{"version": 2, "holder": "x", "end": "2026-11-23T22:04:55"}"#,
+        ] {
             assert_eq!(lease_end(wrong), None);
         }
     }

@@ -22,17 +22,19 @@ mod watch_analysis;
 pub use catalog::Catalog;
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
-    CheckedTree, Restoration, SavedZnode, TreeLimit, acl_tree, deletable_tree, is_item_away, is_item_free,
-    plan, plan_following, plan_restore, plan_tree_part, unchecked_locks,
+    CheckedTree, Restoration, SavedZnode, TreeLimit, acl_tree, deletable_tree, is_item_away,
+    is_item_free, plan, plan_following, plan_restore, plan_tree_part, unchecked_locks,
 };
 pub use recipes::built_in_recipes;
-pub use revision::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange};
+pub use revision::{
+    LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange,
+};
 pub use search::{SearchQuery, SearchQueryError, search};
 pub use session_report::{LockWatches, SessionReport};
 pub use state::{ClusterState, SeverityLevels, Thresholds};
 pub use tree::{
-    Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules, TreeSlot,
-    Znode, diff, has_unique_name,
+    Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,
+    TreeSlot, Znode, diff, has_unique_name,
 };
 pub use views::view_content;
 

@@ -15,10 +15,14 @@ const UNKNOWN_KINDS: [MemberKind; 2] = [MemberKind::Sequential, MemberKind::Bare
 /// The directories that may be locks of an unknown program: all their children are ephemeral, numbered, and of several sessions.
 pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> {
     let candidates = catalog.member_indexes.iter().filter(|(path, index)| {
-        UNKNOWN_KINDS.iter().any(|kind| index.members(*kind).is_some())
+        UNKNOWN_KINDS
+            .iter()
+            .any(|kind| index.members(*kind).is_some())
             && !catalog.locks.contains_key(*path)
             && !catalog.queues.contains_key(*path)
-            && catalog.directory(tree, path).is_some_and(|directory| contenders(&directory).is_some())
+            && catalog
+                .directory(tree, path)
+                .is_some_and(|directory| contenders(&directory).is_some())
     });
     candidates.map(|(path, _)| path.clone()).collect()
 }
@@ -29,21 +33,33 @@ pub(crate) fn confirmed_candidates(
     catalog: &Catalog,
     report: &SessionReport,
 ) -> BTreeSet<ZnodePath> {
-    let unknown = report.watches.iter().filter(|(path, _)| !catalog.locks.contains_key(*path));
+    let unknown = report
+        .watches
+        .iter()
+        .filter(|(path, _)| !catalog.locks.contains_key(*path));
     let confirmed = unknown.filter(|(path, watches)| {
         let directory = catalog.directory(tree, path);
         directory.is_some_and(|directory| {
-            contenders(&directory).is_some_and(|members| watch_predecessors(&directory, members, watches))
+            contenders(&directory)
+                .is_some_and(|members| watch_predecessors(&directory, members, watches))
         })
     });
     confirmed.map(|(path, _)| path.clone()).collect()
 }
 
 fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
-    let kind = UNKNOWN_KINDS.into_iter().find(|kind| directory.all_are(*kind))?;
+    let kind = UNKNOWN_KINDS
+        .into_iter()
+        .find(|kind| directory.all_are(*kind))?;
     // Names like `serverUri=…;sequence=…` are addresses of services.
-    let is_address = |members: &Members| members.first().is_some_and(|first| first.name.contains('='));
-    directory.members(kind).filter(|members| members.has_several_sessions() && !is_address(members))
+    let is_address = |members: &Members| {
+        members
+            .first()
+            .is_some_and(|first| first.name.contains('='))
+    };
+    directory
+        .members(kind)
+        .filter(|members| members.has_several_sessions() && !is_address(members))
 }
 
 /// Whether each member watches its predecessor and none its successor. In a group some members watch their successors.
@@ -58,8 +74,11 @@ fn watch_predecessors(directory: &Directory<'_>, members: &Members, watches: &Lo
         first.map(|position| owner(&position.name)).collect();
     owners.is_some_and(|owners| {
         owners.windows(2).all(|pair| {
-            let [(before, first, _), (after, second, czxid)] = pair else { return false };
-            let ignores_successor = watches.covers(*first, *czxid) && !watches.contains(*first, after);
+            let [(before, first, _), (after, second, czxid)] = pair else {
+                return false;
+            };
+            let ignores_successor =
+                watches.covers(*first, *czxid) && !watches.contains(*first, after);
             watches.contains(*second, before) && (first == second || ignores_successor)
         })
     })

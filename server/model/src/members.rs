@@ -54,9 +54,14 @@ impl MemberIndex {
         directory: &Znode,
         declared: Option<&Arc<DeclaredRecipe>>,
     ) -> Option<Arc<Self>> {
-        let mut index = Self { declared: declared.cloned(), ..Self::default() };
+        let mut index = Self {
+            declared: declared.cloned(),
+            ..Self::default()
+        };
         for (name, child) in directory.child_map() {
-            if let Some(child) = classify_child(declared.map(Arc::as_ref), path, name, child.znode()) {
+            if let Some(child) =
+                classify_child(declared.map(Arc::as_ref), path, name, child.znode())
+            {
                 index.members_mut(child.kind).update(child, true);
             }
         }
@@ -72,7 +77,8 @@ impl MemberIndex {
 
     pub(crate) fn remove(&mut self, child: ClassifiedChild) {
         self.members_mut(child.kind).remove(child);
-        self.members.retain(|(_, members)| !members.ordered.is_empty());
+        self.members
+            .retain(|(_, members)| !members.ordered.is_empty());
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -89,14 +95,20 @@ impl MemberIndex {
     }
 
     pub(crate) fn members(&self, kind: MemberKind) -> Option<&Members> {
-        self.members.iter().find(|(other, _)| *other == kind).map(|(_, members)| members)
+        self.members
+            .iter()
+            .find(|(other, _)| *other == kind)
+            .map(|(_, members)| members)
     }
 
     fn members_mut(&mut self, kind: MemberKind) -> &mut Members {
-        let index = self.members.binary_search_by_key(&kind, |(other, _)| *other).unwrap_or_else(|index| {
-            self.members.insert(index, (kind, Members::default()));
-            index
-        });
+        let index = self
+            .members
+            .binary_search_by_key(&kind, |(other, _)| *other)
+            .unwrap_or_else(|index| {
+                self.members.insert(index, (kind, Members::default()));
+                index
+            });
         &mut self.members[index].1
     }
 }
@@ -131,7 +143,10 @@ impl Members {
     }
 
     /// The members of a session, in their order.
-    pub(crate) fn owned_by(&self, session: SessionId) -> impl DoubleEndedIterator<Item = &Position> {
+    pub(crate) fn owned_by(
+        &self,
+        session: SessionId,
+    ) -> impl DoubleEndedIterator<Item = &Position> {
         let lower_bound = Position {
             primary: i64::MIN,
             sequence: i32::MIN,
@@ -139,9 +154,9 @@ impl Members {
             name: Name::from(""),
         };
         let range = match session.0.checked_add(1) {
-            Some(next) => {
-                self.by_session.range((session, lower_bound.clone())..(SessionId(next), lower_bound))
-            }
+            Some(next) => self
+                .by_session
+                .range((session, lower_bound.clone())..(SessionId(next), lower_bound)),
             None => self.by_session.range((session, lower_bound)..),
         };
         range.map(|(_, position)| position)
@@ -163,7 +178,9 @@ impl Members {
     /// The members that were created after a position, in the order of their creation.
     pub(crate) fn created_after(&self, position: &Position) -> impl Iterator<Item = &Name> {
         let after = (position.sequence, position.name.clone());
-        self.by_sequence.range((Excluded(after), Unbounded)).map(|(_, name)| name)
+        self.by_sequence
+            .range((Excluded(after), Unbounded))
+            .map(|(_, name)| name)
     }
 
     pub(crate) fn count_of_shape(&self, shape: ItemNameShape) -> usize {
@@ -197,7 +214,11 @@ impl Members {
     /// Adds a member to all sets and counters, or removes it from them.
     fn update(&mut self, child: ClassifiedChild, add: bool) {
         fn count(counter: &mut usize, add: bool) {
-            *counter = if add { counter.saturating_add(1) } else { counter.saturating_sub(1) };
+            *counter = if add {
+                counter.saturating_add(1)
+            } else {
+                counter.saturating_sub(1)
+            };
         }
         fn put<T: Ord + Clone>(set: &mut OrdSet<T>, item: T, add: bool) {
             if add {
@@ -207,13 +228,23 @@ impl Members {
             }
         }
 
-        let ClassifiedChild { kind, shape, position, session, is_persistent } = child;
+        let ClassifiedChild {
+            kind,
+            shape,
+            position,
+            session,
+            is_persistent,
+        } = child;
         count(&mut self.shape_counts[shape as usize], add);
         if is_persistent {
             count(&mut self.persistent_count, add);
         }
         if kind.has_priorities() {
-            put(&mut self.by_sequence, (position.sequence, position.name.clone()), add);
+            put(
+                &mut self.by_sequence,
+                (position.sequence, position.name.clone()),
+                add,
+            );
         }
         if let Some(session) = session.filter(|_| kind.contends()) {
             put(&mut self.by_session, (session, position.clone()), add);
@@ -227,14 +258,24 @@ impl Members {
     /// Counts the readers between two positions. The cost is amortized: a reader is counted once, when the writer before it leaves.
     fn count_readers(&self, from: Option<&Position>, to: Option<&Position>) -> usize {
         let positions: Box<dyn Iterator<Item = &Position>> = match (from, to) {
-            (None, None) if self.first().is_none_or(|first| first.mode != LockMode::Read) => return 0,
+            (None, None)
+                if self
+                    .first()
+                    .is_none_or(|first| first.mode != LockMode::Read) =>
+            {
+                return 0;
+            }
             (None, None) => return self.ordered.len(),
             (None, Some(to)) => Box::new(self.ordered.range(..to.clone())),
             (Some(from), None) => Box::new(self.ordered.range(from.clone()..)),
-            (Some(from), Some(to)) if from < to => Box::new(self.ordered.range(from.clone()..to.clone())),
+            (Some(from), Some(to)) if from < to => {
+                Box::new(self.ordered.range(from.clone()..to.clone()))
+            }
             _ => return 0,
         };
-        positions.filter(|position| position.mode == LockMode::Read).count()
+        positions
+            .filter(|position| position.mode == LockMode::Read)
+            .count()
     }
 }
 
@@ -245,17 +286,24 @@ pub(crate) type MemberIndexes = OrdMap<ZnodePath, Arc<MemberIndex>>;
 pub(crate) const INNER_LOCK_SUFFIX: &str = "-__lock__";
 
 pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
-    semaphore.parent()?.child(&format!("{}{INNER_LOCK_SUFFIX}", semaphore.name())).ok()
+    semaphore
+        .parent()?
+        .child(&format!("{}{INNER_LOCK_SUFFIX}", semaphore.name()))
+        .ok()
 }
 
 /// The usual suffixes of the lock path of a Curator queue, after the name of the queue.
-pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] =
-    ["-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock"];
+pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] = [
+    "-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock",
+];
 
 /// Whether a directory is named like one in which consumers claim items. A claim has the name of its item.
 pub(crate) fn is_claim_directory(path: &ZnodePath) -> bool {
     let name = path.name();
-    name == "taken" || LOCK_PATH_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+    name == "taken"
+        || LOCK_PATH_SUFFIXES
+            .iter()
+            .any(|suffix| name.ends_with(suffix))
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -268,10 +316,20 @@ pub(crate) struct Directory<'a> {
 }
 
 impl<'a> Directory<'a> {
-    pub(crate) fn at(tree: &'a Tree, member_indexes: &'a MemberIndexes, path: &'a ZnodePath) -> Option<Self> {
+    pub(crate) fn at(
+        tree: &'a Tree,
+        member_indexes: &'a MemberIndexes,
+        path: &'a ZnodePath,
+    ) -> Option<Self> {
         let znode = tree.get(path)?;
         let member_index = member_indexes.get(path).map(Arc::as_ref);
-        Some(Self { tree, member_indexes, path, znode, member_index })
+        Some(Self {
+            tree,
+            member_indexes,
+            path,
+            znode,
+            member_index,
+        })
     }
 
     pub(crate) fn declared(&self) -> Option<&'a Arc<DeclaredRecipe>> {
@@ -325,7 +383,11 @@ impl<'a> Directory<'a> {
 
     /// Whether an ancestor has this name.
     pub(crate) fn is_below(&self, name: &str) -> bool {
-        self.path.segments().rev().skip(1).any(|segment| segment == name)
+        self.path
+            .segments()
+            .rev()
+            .skip(1)
+            .any(|segment| segment == name)
     }
 
     /// Whether all children are of a kind, except those that the recipe creates beside the members.
@@ -336,19 +398,29 @@ impl<'a> Directory<'a> {
 
     /// The number of children that the recipe creates beside the members.
     fn companions(&self, kind: MemberKind) -> usize {
-        let claims = kind.claim_kind().map_or(0, |claims| self.member_count(claims));
-        let companion = kind.companion_name().and_then(|name| self.znode.child(name));
+        let claims = kind
+            .claim_kind()
+            .map_or(0, |claims| self.member_count(claims));
+        let companion = kind
+            .companion_name()
+            .and_then(|name| self.znode.child(name));
         claims + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
 
     /// The number of children that are of none of these kinds, and the name of one of them if [`Self::foreign_names`] finds one.
-    pub(crate) fn foreign_children(&self, kinds: &[MemberKind]) -> Option<(usize, Option<&'a str>)> {
+    pub(crate) fn foreign_children(
+        &self,
+        kinds: &[MemberKind],
+    ) -> Option<(usize, Option<&'a str>)> {
         let first = *kinds.first()?;
         if first.allows_subdirectories() {
             return None;
         }
         let members: usize = kinds.iter().map(|kind| self.member_count(*kind)).sum();
-        let foreign = self.znode.child_count().checked_sub(members + self.companions(first))?;
+        let foreign = self
+            .znode
+            .child_count()
+            .checked_sub(members + self.companions(first))?;
         (foreign > 0).then(|| (foreign, self.foreign_names(kinds).next()))
     }
 
@@ -357,14 +429,22 @@ impl<'a> Directory<'a> {
         const MAX_SCANNED: usize = 256;
         let (declared, path, own) = (self.declared(), self.path, kinds.to_vec());
         let is_foreign = move |name: &Name, znode: &Znode| {
-            let is_companion = own.iter().any(|kind| kind.companion_name() == Some(&**name));
-            let child = classify_child(declared.map(Arc::as_ref), path, name, znode).map(|child| child.kind);
+            let is_companion = own
+                .iter()
+                .any(|kind| kind.companion_name() == Some(&**name));
+            let child = classify_child(declared.map(Arc::as_ref), path, name, znode)
+                .map(|child| child.kind);
             let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
             !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
         };
         let children = self.znode.child_map();
-        let ends = children.iter().take(MAX_SCANNED).chain(children.iter().rev().take(MAX_SCANNED));
-        let ends = ends.filter(move |(name, child)| is_foreign(name, child.znode())).map(|(name, _)| &**name);
+        let ends = children
+            .iter()
+            .take(MAX_SCANNED)
+            .chain(children.iter().rev().take(MAX_SCANNED));
+        let ends = ends
+            .filter(move |(name, child)| is_foreign(name, child.znode()))
+            .map(|(name, _)| &**name);
         let others = self.other_members(kinds).filter_map(Members::first);
         ends.chain(others.map(|position| &*position.name))
     }
@@ -372,9 +452,14 @@ impl<'a> Directory<'a> {
     /// The numbered contenders of other kinds.
     pub(crate) fn other_members(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a Members> {
         let own = kinds.to_vec();
-        let all = self.member_index.into_iter().flat_map(|index| &index.members);
-        let is_other = move |kind: &MemberKind| !own.contains(kind) && kind.contends() && kind.is_numbered();
-        all.filter(move |(kind, _)| is_other(kind)).map(|(_, members)| members)
+        let all = self
+            .member_index
+            .into_iter()
+            .flat_map(|index| &index.members);
+        let is_other =
+            move |kind: &MemberKind| !own.contains(kind) && kind.contends() && kind.is_numbered();
+        all.filter(move |(kind, _)| is_other(kind))
+            .map(|(_, members)| members)
     }
 
     /// Finds Curator's `lockPath` of a queue: a sibling with the queue's name plus a common suffix, which contains only item locks.
@@ -399,15 +484,31 @@ pub(crate) struct MemberDirectory<'a> {
 
 impl<'a> MemberDirectory<'a> {
     pub(crate) fn of(directory: &Directory<'a>, kind: MemberKind) -> Option<Self> {
-        let (path, znode, member_index) = (directory.path.clone(), directory.znode, directory.member_index?);
-        Some(Self { path, znode, members: member_index.members(kind)?, member_index, kind })
+        let (path, znode, member_index) = (
+            directory.path.clone(),
+            directory.znode,
+            directory.member_index?,
+        );
+        Some(Self {
+            path,
+            znode,
+            members: member_index.members(kind)?,
+            member_index,
+            kind,
+        })
     }
 
     /// The members in another directory of the same tree.
     pub(crate) fn at(directory: &Directory<'a>, path: ZnodePath, kind: MemberKind) -> Option<Self> {
         let member_index: &MemberIndex = directory.member_indexes.get(&path)?;
         let (znode, members) = (directory.tree.get(&path)?, member_index.members(kind)?);
-        Some(Self { path, znode, members, member_index, kind })
+        Some(Self {
+            path,
+            znode,
+            members,
+            member_index,
+            kind,
+        })
     }
 
     /// The position of the child with this path, if it is a member.
@@ -417,7 +518,8 @@ impl<'a> MemberDirectory<'a> {
         }
         let (name, child) = self.znode.child_map().get_key_value(path.name())?;
         let ClassifiedChild { kind, position, .. } =
-            self.member_index.classify(&self.path, name, child.znode())?;
+            self.member_index
+                .classify(&self.path, name, child.znode())?;
         (kind == self.kind).then_some(position)
     }
 
@@ -434,13 +536,25 @@ impl<'a> MemberDirectory<'a> {
     ) -> Option<Member> {
         let (path, znode) = (self.path_of(position)?, self.znode.child(&position.name)?);
         // A declaration says how members are numbered and named.
-        let (identity, is_numbered) =
-            match self.member_index.declared.as_deref().filter(|_| self.kind.is_declared()) {
-                Some(declared) => (declared.identity(znode.data()), declared.is_numbered),
-                None => (decode_identity(self.kind, path.name(), znode.data()), self.kind.is_numbered()),
-            };
+        let (identity, is_numbered) = match self
+            .member_index
+            .declared
+            .as_deref()
+            .filter(|_| self.kind.is_declared())
+        {
+            Some(declared) => (declared.identity(znode.data()), declared.is_numbered),
+            None => (
+                decode_identity(self.kind, path.name(), znode.data()),
+                self.kind.is_numbered(),
+            ),
+        };
         let sequence = is_numbered.then_some(position.sequence);
-        Some(Member { sequence, state, waits_for, ..member(path, znode, mode, identity) })
+        Some(Member {
+            sequence,
+            state,
+            waits_for,
+            ..member(path, znode, mode, identity)
+        })
     }
 }
 

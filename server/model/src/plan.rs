@@ -9,7 +9,8 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use zooscope_protocol::action::{Confirmation, ExcludedZnode, ExpectedZnode};
 use zooscope_protocol::{
-    AclEntry, Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath, Zxid,
+    AclEntry, Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
+    Zxid,
 };
 
 use crate::state::ClusterState;
@@ -64,8 +65,14 @@ pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan
 }
 
 /// Plans an action that follows a returning item to its znode at execution time.
-pub fn plan_following(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    let Some(following) = returning_item::follow(state, action)? else { return plan(state, cluster, action) };
+pub fn plan_following(
+    state: &ClusterState,
+    cluster: &str,
+    action: &Action,
+) -> Result<Plan, Refusal> {
+    let Some(following) = returning_item::follow(state, action)? else {
+        return plan(state, cluster, action);
+    };
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
     draft.effects.push(PlanMessage::new(
         "when_free",
@@ -104,7 +111,10 @@ fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Dr
 }
 
 fn no_snapshot() -> Refusal {
-    Refusal::new(RefusalCode::NothingKept, "this action saved no znodes that could be restored")
+    Refusal::new(
+        RefusalCode::NothingKept,
+        "this action saved no znodes that could be restored",
+    )
 }
 
 /// A plan without its digest. The digest covers the serialized fields.
@@ -144,40 +154,89 @@ struct ItemDigestInput<'a> {
 
 impl Draft {
     fn new(subject: ZnodePath, confirm: Confirmation) -> Self {
-        Self { subject, confirm, ..Self::default() }
+        Self {
+            subject,
+            confirm,
+            ..Self::default()
+        }
     }
 
     /// A draft that is confirmed with the name of its subject.
     fn for_znode(path: &ZnodePath) -> Self {
-        Self::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+        Self::new(
+            path.clone(),
+            Confirmation::by_name("the name of the znode", path.name()),
+        )
     }
 
     fn finish_following(self, cluster: &str, action: &Action) -> Plan {
-        let guards = self.guards.iter().map(|guard| guard.code.as_str()).collect();
-        let digest = digest(&ItemDigestInput { cluster, action, subject: &self.subject, guards });
+        let guards = self
+            .guards
+            .iter()
+            .map(|guard| guard.code.as_str())
+            .collect();
+        let digest = digest(&ItemDigestInput {
+            cluster,
+            action,
+            subject: &self.subject,
+            guards,
+        });
         // The name to type must stay the same while the item gets new znodes.
         let name = action.path().map_or("", ZnodePath::name);
         let confirm = Confirmation::by_name(&self.confirm.what, name);
-        Plan { digest, confirm, ..self.finish(cluster, action) }
+        Plan {
+            digest,
+            confirm,
+            ..self.finish(cluster, action)
+        }
     }
 
     fn finish(self, cluster: &str, action: &Action) -> Plan {
-        let digest = digest(&DigestInput { cluster, action, draft: &self });
-        let Self { subject, steps, guards, warnings, effects, confirm, identities, excluded } = self;
+        let digest = digest(&DigestInput {
+            cluster,
+            action,
+            draft: &self,
+        });
+        let Self {
+            subject,
+            steps,
+            guards,
+            warnings,
+            effects,
+            confirm,
+            identities,
+            excluded,
+        } = self;
         let action = action.clone();
-        Plan { digest, action, subject, steps, guards, warnings, effects, confirm, identities, excluded }
+        Plan {
+            digest,
+            action,
+            subject,
+            steps,
+            guards,
+            warnings,
+            effects,
+            confirm,
+            identities,
+            excluded,
+        }
     }
 }
 
 fn digest(input: &impl Serialize) -> String {
     // Serialising these types cannot fail.
-    hex::encode(Sha256::digest(serde_json::to_vec(input).unwrap_or_default()))
+    hex::encode(Sha256::digest(
+        serde_json::to_vec(input).unwrap_or_default(),
+    ))
 }
 
 /// Fails if the target has changed since the operator saw it.
 fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Znode, Refusal> {
     let znode = state.tree.get(&target.path).ok_or_else(|| {
-        let detail = format!("the znode `{}` no longer exists, so there is nothing to do", target.path);
+        let detail = format!(
+            "the znode `{}` no longer exists, so there is nothing to do",
+            target.path
+        );
         Refusal::new(RefusalCode::Changed, detail)
     })?;
     check_readable(&target.path, znode)?;
@@ -190,8 +249,10 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
     match differences.iter().find(|(differs, _)| *differs) {
         None => Ok(znode),
         Some((_, difference)) => {
-            let detail =
-                format!("`{}` has changed since you opened it: {difference}. Look at it again", target.path);
+            let detail = format!(
+                "`{}` has changed since you opened it: {difference}. Look at it again",
+                target.path
+            );
             Err(Refusal::new(RefusalCode::Changed, detail))
         }
     }
@@ -202,19 +263,37 @@ fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
     if znode.readable() {
         return Ok(());
     }
-    let detail = format!("the console cannot act on `{path}`, because it has no READ permission there");
+    let detail =
+        format!("the console cannot act on `{path}`, because it has no READ permission there");
     Err(Refusal::new(RefusalCode::NoAuth, detail))
 }
 
 /// The current znode at a path, as a target.
 pub(crate) fn target(path: ZnodePath, znode: &Znode) -> Target {
     let stat = znode.stat();
-    Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+    Target {
+        path,
+        czxid: stat.czxid,
+        version: stat.version,
+        session: stat.owner(),
+    }
 }
 
 fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
-    let Target { path, czxid, version, session } = target(path.clone(), znode);
-    ExpectedZnode { path, czxid, version, session, created: znode.stat().ctime, identity: None }
+    let Target {
+        path,
+        czxid,
+        version,
+        session,
+    } = target(path.clone(), znode);
+    ExpectedZnode {
+        path,
+        czxid,
+        version,
+        session,
+        created: znode.stat().ctime,
+        identity: None,
+    }
 }
 
 /// The guards of every plan for one znode.
@@ -224,17 +303,32 @@ fn identity_guards(target: &Target) -> Vec<PlanMessage> {
         None => "It is persistent.".to_owned(),
     };
     vec![
-        PlanMessage::new("same_czxid", format!("The znode was created in transaction {}.", target.czxid)),
+        PlanMessage::new(
+            "same_czxid",
+            format!("The znode was created in transaction {}.", target.czxid),
+        ),
         PlanMessage::new("same_owner", owner),
-        PlanMessage::new("same_version", format!("Its data version is {}.", target.version)),
+        PlanMessage::new(
+            "same_version",
+            format!("Its data version is {}.", target.version),
+        ),
     ]
 }
 
 /// The sessions that are notified of a change, as far as the servers have reported their watches.
-fn watchers_effect(state: &ClusterState, is_changed: impl Fn(&ZnodePath) -> bool) -> Option<PlanMessage> {
-    let reported = state.session_report.watches.values().flat_map(|watches| &watches.by_path);
-    let watchers: BTreeSet<&SessionId> =
-        reported.filter(|(path, _)| is_changed(path)).flat_map(|(_, sessions)| sessions).collect();
+fn watchers_effect(
+    state: &ClusterState,
+    is_changed: impl Fn(&ZnodePath) -> bool,
+) -> Option<PlanMessage> {
+    let reported = state
+        .session_report
+        .watches
+        .values()
+        .flat_map(|watches| &watches.by_path);
+    let watchers: BTreeSet<&SessionId> = reported
+        .filter(|(path, _)| is_changed(path))
+        .flat_map(|(_, sessions)| sessions)
+        .collect();
     let sentence = match watchers.len() {
         0 => return None,
         1 => "At least one client watches this and is notified.".to_owned(),
@@ -259,5 +353,8 @@ fn age_resets() -> PlanMessage {
 }
 
 fn same_content(size: u32) -> PlanMessage {
-    PlanMessage::new("same_content", format!("Its {size} bytes of data and its ACL stay as they are."))
+    PlanMessage::new(
+        "same_content",
+        format!("Its {size} bytes of data and its ACL stay as they are."),
+    )
 }

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use serde_json::Value;
-use zooscope_protocol::{Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
+};
 
 use crate::members::{
     ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind, Members, Position,
@@ -26,19 +28,35 @@ pub(crate) struct QueueItems<'a> {
 
 impl<'a> QueueItems<'a> {
     /// `None` if the queue is empty.
-    pub(crate) fn of(tree: &'a Tree, indexes: &'a MemberIndexes, queue: &'a DetectedQueue) -> Option<Self> {
+    pub(crate) fn of(
+        tree: &'a Tree,
+        indexes: &'a MemberIndexes,
+        queue: &'a DetectedQueue,
+    ) -> Option<Self> {
         let member_index: &MemberIndex = indexes.get(&queue.items)?;
         let members = member_index.members(queue.item_kind)?;
         let claims = queue.claims.as_ref().and_then(|path| tree.get(path));
         let directory = tree.get(&queue.items)?;
         let (visible_directory, visible_claims) = (directory, claims);
-        Some(Self { queue, directory, member_index, members, claims, visible_directory, visible_claims })
+        Some(Self {
+            queue,
+            directory,
+            member_index,
+            members,
+            claims,
+            visible_directory,
+            visible_claims,
+        })
     }
 
     /// Omits items that a restricted tree does not contain.
     pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
         let visible_claims = self.queue.claims.as_ref().and_then(|path| tree.get(path));
-        Some(Self { visible_directory: tree.get(&self.queue.items)?, visible_claims, ..self })
+        Some(Self {
+            visible_directory: tree.get(&self.queue.items)?,
+            visible_claims,
+            ..self
+        })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -49,7 +67,11 @@ impl<'a> QueueItems<'a> {
         if self.is_by_number() {
             self.visible_items(self.members.in_creation_order(), start, limit)
         } else {
-            self.visible_items(self.members.ordered.iter().map(|position| &position.name), start, limit)
+            self.visible_items(
+                self.members.ordered.iter().map(|position| &position.name),
+                start,
+                limit,
+            )
         }
     }
 
@@ -81,7 +103,11 @@ impl<'a> QueueItems<'a> {
         let names = names.filter(|name| is_whole || self.visible_directory.child(name).is_some());
         // Stop after the last visible item instead of searching the hidden ones behind it.
         let limit = limit.min(self.visible_directory.child_count().saturating_sub(start));
-        names.skip(start).take(limit).filter_map(|name| self.item(name)).collect()
+        names
+            .skip(start)
+            .take(limit)
+            .filter_map(|name| self.item(name))
+            .collect()
     }
 
     pub(crate) fn item(&self, name: &str) -> Option<Item> {
@@ -136,28 +162,46 @@ impl<'a> QueueItems<'a> {
     fn job_owner(&self, name: &str) -> Option<String> {
         (self.queue.item_kind == MemberKind::TaskflowJob).then_some(())?;
         let claim: Value =
-            serde_json::from_slice(self.visible_claims?.child(&self.claim_name(name))?.data()).ok()?;
+            serde_json::from_slice(self.visible_claims?.child(&self.claim_name(name))?.data())
+                .ok()?;
         claim.get("owner")?.as_str().and_then(displayable)
     }
 
     /// The first taken items: the item, its claim, and the stat of the claim.
-    pub(crate) fn taken_items(&self, limit: usize) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
+    pub(crate) fn taken_items(
+        &self,
+        limit: usize,
+    ) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
         let is_job = self.queue.item_kind == MemberKind::TaskflowJob;
         let item = move |claim: &'a str| {
-            if is_job { claim.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { Some(claim) }
+            if is_job {
+                claim.strip_suffix(TASKFLOW_CLAIM_SUFFIX)
+            } else {
+                Some(claim)
+            }
         };
         let claims = self.claims.into_iter().flat_map(Znode::children);
-        let claims = claims.filter_map(move |(name, claim)| Some((item(name)?, name, claim))).take(limit);
-        claims.filter(|(item, ..)| self.directory.child(item).is_some()).filter_map(|(item, name, claim)| {
-            let (item, path) = (self.queue.items.child(item), self.queue.claims.as_ref()?.child(name));
-            Some((item.ok()?, path.ok()?, claim.stat()))
-        })
+        let claims = claims
+            .filter_map(move |(name, claim)| Some((item(name)?, name, claim)))
+            .take(limit);
+        claims
+            .filter(|(item, ..)| self.directory.child(item).is_some())
+            .filter_map(|(item, name, claim)| {
+                let (item, path) = (
+                    self.queue.items.child(item),
+                    self.queue.claims.as_ref()?.child(name),
+                );
+                Some((item.ok()?, path.ok()?, claim.stat()))
+            })
     }
 
     /// The position of a name, even if its znode is gone.
     fn position_of(&self, name: &str) -> Option<Position> {
         // Some kinds are recognised by the start of their data, which all items of a queue share.
-        let deleted = self.directory.child(&self.members.first()?.name)?.with_same_data();
+        let deleted = self
+            .directory
+            .child(&self.members.first()?.name)?
+            .with_same_data();
         let name = Name::from(name);
         let znode = self.directory.child(&name).unwrap_or(&deleted);
         self.classify(&name, znode).map(|child| child.position)
@@ -186,7 +230,9 @@ impl<'a> QueueItems<'a> {
 
     fn priority(&self, child: &ClassifiedChild) -> Option<i64> {
         match (self.queue.item_kind, child.shape) {
-            (MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem, _) => Some(child.position.primary),
+            (MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem, _) => {
+                Some(child.position.primary)
+            }
             // The first of the nine digits is the sign, which the other eight contain too.
             (MemberKind::CuratorItem, ItemNameShape::Priority) => {
                 Some(i64::from(child.position.primary as u32 as i32))
@@ -197,14 +243,17 @@ impl<'a> QueueItems<'a> {
 
     fn not_before(&self, child: &ClassifiedChild) -> Option<Timestamp> {
         let has_time = matches!(child.shape, ItemNameShape::Delay | ItemNameShape::Hex);
-        (self.queue.kind == QueueKind::Delay && has_time).then_some(Timestamp(child.position.primary))
+        (self.queue.kind == QueueKind::Delay && has_time)
+            .then_some(Timestamp(child.position.primary))
     }
 }
 
 /// The data of an item without Curator's framing. If several items share a znode, the first one.
 pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
     match kind {
-        MemberKind::CuratorItem | MemberKind::DeadLetter => Item::without_curator_frame(data).unwrap_or(data),
+        MemberKind::CuratorItem | MemberKind::DeadLetter => {
+            Item::without_curator_frame(data).unwrap_or(data)
+        }
         _ => data,
     }
 }

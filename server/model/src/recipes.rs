@@ -176,13 +176,22 @@ const DOUBLE_BARRIER: Recipe = Recipe {
         "A participant of a double barrier holds nothing that could be released, and its program still needs its znode. End its process \
          instead, which frees the others.",
     ),
-    is_certain: |directory| ["ready", "sentinel"].iter().any(|name| directory.znode.child(name).is_some()),
+    is_certain: |directory| {
+        ["ready", "sentinel"]
+            .iter()
+            .any(|name| directory.znode.child(name).is_some())
+    },
     ..Recipe::DEFAULT
 };
 
 /// The defaults of elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {
-    structure: Structure::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
+    structure: Structure::Lock(
+        LockKind::Election,
+        HolderRule::Znode {
+            mode: LockMode::Candidate,
+        },
+    ),
     matches: |directory| !directory.znode.is_persistent(),
     ..Recipe::DEFAULT
 };
@@ -193,7 +202,10 @@ const LEADER_ZNODE: Recipe = Recipe {
 /// stays unchanged.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
-    structure: Structure::Queue(QueueKind::DeadLetter, QueueLayout::Children(MemberKind::DeadLetter)),
+    structure: Structure::Queue(
+        QueueKind::DeadLetter,
+        QueueLayout::Children(MemberKind::DeadLetter),
+    ),
     layout: "`letter-<8 digits>-<19 digits>` persistent, with `origin` below it: the dead letters of this console.",
     ..Recipe::DEFAULT
 };
@@ -222,7 +234,9 @@ impl Recipe {
 
     fn apply(&self, directory: &Directory<'_>) -> Option<Detection> {
         Some(match self.structure {
-            Structure::Lock(kind, rule) => Detection::Lock(DetectedLock::new(directory, self, kind, rule)),
+            Structure::Lock(kind, rule) => {
+                Detection::Lock(DetectedLock::new(directory, self, kind, rule))
+            }
             Structure::Queue(kind, layout) => {
                 Detection::Queue(DetectedQueue::new(directory, self, kind, layout)?)
             }
@@ -232,15 +246,33 @@ impl Recipe {
 
 impl Structure {
     const fn mutex(members: MemberKind) -> Self {
-        Self::Lock(LockKind::Mutex, HolderRule::First { members, mode: LockMode::Exclusive })
+        Self::Lock(
+            LockKind::Mutex,
+            HolderRule::First {
+                members,
+                mode: LockMode::Exclusive,
+            },
+        )
     }
 
     const fn election(members: MemberKind) -> Self {
-        Self::Lock(LockKind::Election, HolderRule::First { members, mode: LockMode::Candidate })
+        Self::Lock(
+            LockKind::Election,
+            HolderRule::First {
+                members,
+                mode: LockMode::Candidate,
+            },
+        )
     }
 
     const fn read_write(members: MemberKind) -> Self {
-        Self::Lock(LockKind::ReadWrite, HolderRule::ReadWrite { members, readers: ReaderRule::Nearest })
+        Self::Lock(
+            LockKind::ReadWrite,
+            HolderRule::ReadWrite {
+                members,
+                readers: ReaderRule::Nearest,
+            },
+        )
     }
 
     const fn group(members: MemberKind) -> Self {
@@ -290,19 +322,25 @@ pub(crate) fn lock_by_recipe(
     names: &RecipeNames,
     confidence: Confidence,
 ) -> Option<DetectedLock> {
-    if directory.declared().is_some_and(|declared| declared.recipe() == *names) {
+    if directory
+        .declared()
+        .is_some_and(|declared| declared.recipe() == *names)
+    {
         return match declared::detect(directory)? {
             Detection::Lock(lock) => Some(lock),
             Detection::Queue(_) => None,
         };
     }
     let named = RECIPES.iter().filter_map(|recipe| match recipe.structure {
-        Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => Some((*recipe, kind, rule)),
+        Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => {
+            Some((*recipe, kind, rule))
+        }
         _ => None,
     });
     // Variants of a recipe have the same names.
-    let (recipe, kind, rule) = named
-        .min_by_key(|(recipe, _, rule)| (!rule.applies_to(directory), recipe.confidence != confidence))?;
+    let (recipe, kind, rule) = named.min_by_key(|(recipe, _, rule)| {
+        (!rule.applies_to(directory), recipe.confidence != confidence)
+    })?;
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
     lock.recipe.confidence = confidence;
     Some(lock)
@@ -339,20 +377,33 @@ fn is_part(directory: &Directory<'_>) -> bool {
 pub(crate) fn outer_directory(part: &ZnodePath) -> Option<ZnodePath> {
     match part.name() {
         "leases" | "locks" | "entries" | "taken" => part.parent(),
-        name => part.parent()?.child(name.strip_suffix(INNER_LOCK_SUFFIX)?).ok(),
+        name => part
+            .parent()?
+            .child(name.strip_suffix(INNER_LOCK_SUFFIX)?)
+            .ok(),
     }
 }
 
 /// The names of the subdirectories of semaphores and locking queues, each with its counterpart.
-const PARTS: [(&str, &str); 4] =
-    [("leases", "locks"), ("locks", "leases"), ("entries", "taken"), ("taken", "entries")];
+const PARTS: [(&str, &str); 4] = [
+    ("leases", "locks"),
+    ("locks", "leases"),
+    ("entries", "taken"),
+    ("taken", "entries"),
+];
 
 /// The names of locks that are a single znode.
 static SINGLE_ZNODE_LOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let single = RECIPES
-        .iter()
-        .filter(|recipe| matches!(recipe.structure, Structure::Lock(_, HolderRule::Znode { .. })));
-    single.flat_map(|recipe| recipe.directory).copied().collect()
+    let single = RECIPES.iter().filter(|recipe| {
+        matches!(
+            recipe.structure,
+            Structure::Lock(_, HolderRule::Znode { .. })
+        )
+    });
+    single
+        .flat_map(|recipe| recipe.directory)
+        .copied()
+        .collect()
 });
 
 /// Whether a znode with this name may be a lock without members.
@@ -373,12 +424,26 @@ fn is_single_lock(znode: &Znode) -> bool {
 pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<ZnodePath>) {
     found.insert(directory.clone());
     // These are recognised by their neighbours, and Flink's `locks` also by the data of their parent.
-    found.extend(PARTS.iter().filter_map(|(part, _)| directory.child(part).ok()));
-    let (Some(parent), name) = (directory.parent(), directory.name()) else { return };
-    let other_part = PARTS.iter().find(|(part, _)| *part == name).map(|(_, other)| *other);
-    let beside = RECIPES.iter().filter(|recipe| recipe.siblings.names().contains(&name));
+    found.extend(
+        PARTS
+            .iter()
+            .filter_map(|(part, _)| directory.child(part).ok()),
+    );
+    let (Some(parent), name) = (directory.parent(), directory.name()) else {
+        return;
+    };
+    let other_part = PARTS
+        .iter()
+        .find(|(part, _)| *part == name)
+        .map(|(_, other)| *other);
+    let beside = RECIPES
+        .iter()
+        .filter(|recipe| recipe.siblings.names().contains(&name));
     let suffixes = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
-    let siblings = beside.flat_map(|recipe| recipe.directory).copied().chain(other_part);
+    let siblings = beside
+        .flat_map(|recipe| recipe.directory)
+        .copied()
+        .chain(other_part);
     let siblings = siblings.chain(suffixes.filter_map(|suffix| name.strip_suffix(suffix)));
     found.extend(siblings.filter_map(|name| parent.child(name).ok()));
     found.extend(inner_lock_path(directory));

@@ -7,7 +7,9 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Member, RevisionId, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    ClusterInfo, ClusterStatus, Member, RevisionId, SessionId, Timestamp, ZnodePath,
+};
 
 use crate::catalog::Catalog;
 use crate::findings::Findings;
@@ -39,8 +41,16 @@ pub struct Revision {
 impl Revision {
     /// The revision before anything was read.
     pub fn first(info: ClusterInfo, at: Timestamp) -> Self {
-        let state = ClusterState { id: info.revision, at, info, ..ClusterState::default() };
-        Self { state, ..Self::default() }
+        let state = ClusterState {
+            id: info.revision,
+            at,
+            info,
+            ..ClusterState::default()
+        };
+        Self {
+            state,
+            ..Self::default()
+        }
     }
 
     pub fn with_thresholds(mut self, thresholds: Thresholds) -> Self {
@@ -50,21 +60,32 @@ impl Revision {
 
     /// The next revision, with this tree. Processes only the differences between the trees.
     pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
-        let is_complete = self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
-        if !matches!(info.status, ClusterStatus::Connecting | ClusterStatus::Scanning) {
+        let is_complete =
+            self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
+        if !matches!(
+            info.status,
+            ClusterStatus::Connecting | ClusterStatus::Scanning
+        ) {
             info.znodes = tree.len();
         }
         let mut next = self.successor(at);
-        next.state.info = ClusterInfo { revision: next.id, ..info };
+        next.state.info = ClusterInfo {
+            revision: next.id,
+            ..info
+        };
         if self.tree.is_same(&tree) {
             return next;
         }
-        let differences =
-            if Catalog::is_first_scan(&self.tree, &tree) { Vec::new() } else { diff(&self.tree, &tree) };
+        let differences = if Catalog::is_first_scan(&self.tree, &tree) {
+            Vec::new()
+        } else {
+            diff(&self.tree, &tree)
+        };
         let changed = next.state.catalog.update(&self.tree, &tree, &differences);
         next.state.tree = tree;
         next.update_history(self, &changed, &differences, is_complete);
-        let is_lock = |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
+        let is_lock =
+            |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
         if changed.iter().any(is_lock) || !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }
@@ -94,11 +115,15 @@ impl Revision {
         let mut next = self.successor(at);
         let new_locks = confirmed_candidates(&self.tree, &self.catalog, &report);
         if !new_locks.is_empty() {
-            next.state.catalog.mark_watching_predecessors(&self.tree, &new_locks);
+            next.state
+                .catalog
+                .mark_watching_predecessors(&self.tree, &new_locks);
             next.update_history(self, &new_locks, &[], false);
             next.wait_analysis.take();
         }
-        let analysis = self.watch_analysis.with_report(&self.tree, &self.catalog, &report, self.info.session);
+        let analysis =
+            self.watch_analysis
+                .with_report(&self.tree, &self.catalog, &report, self.info.session);
         next.state.watch_analysis = Arc::new(analysis);
         next.state.session_report = report;
         next
@@ -107,7 +132,10 @@ impl Revision {
     /// The next revision, with other declared recipes. Examines only the directories that they match.
     pub fn with_declarations(&self, declarations: Arc<Declarations>, at: Timestamp) -> Self {
         let mut next = self.successor(at);
-        let changed = next.state.catalog.set_declarations(&self.tree, declarations);
+        let changed = next
+            .state
+            .catalog
+            .set_declarations(&self.tree, declarations);
         next.update_history(self, &changed, &[], false);
         next.wait_analysis.take();
         next
@@ -115,11 +143,23 @@ impl Revision {
 
     /// A copy with the next id. It shares the wait analysis, which the caller must discard if it is outdated.
     fn successor(&self, at: Timestamp) -> Self {
-        let mut state = ClusterState { id: RevisionId(self.id.0 + 1), at, ..self.state.clone() };
+        let mut state = ClusterState {
+            id: RevisionId(self.id.0 + 1),
+            at,
+            ..self.state.clone()
+        };
         state.info.revision = state.id;
-        let known = self.wait_analysis.get().map(|analysis| Arc::new(analysis.known_deadlocks()));
+        let known = self
+            .wait_analysis
+            .get()
+            .map(|analysis| Arc::new(analysis.known_deadlocks()));
         let known_deadlocks = known.unwrap_or_else(|| Arc::clone(&self.known_deadlocks));
-        Self { state, known_deadlocks, wait_analysis: self.wait_analysis.clone(), ..Self::default() }
+        Self {
+            state,
+            known_deadlocks,
+            wait_analysis: self.wait_analysis.clone(),
+            ..Self::default()
+        }
     }
 
     fn update_history(
@@ -129,7 +169,13 @@ impl Revision {
         differences: &[Difference],
         is_complete: bool,
     ) {
-        let ClusterState { tree, catalog, history, at, .. } = &mut self.state;
+        let ClusterState {
+            tree,
+            catalog,
+            history,
+            at,
+            ..
+        } = &mut self.state;
         let (old_tree, old_catalog, at) = (&old.tree, &old.catalog, *at);
         history.update(&Change {
             old_tree,
@@ -151,12 +197,14 @@ impl Revision {
 
     pub(crate) fn wait_analysis(&self) -> &WaitAnalysis {
         let full = self.full();
-        full.wait_analysis.get_or_init(|| Arc::new(WaitAnalysis::of(&full.state, &full.known_deadlocks)))
+        full.wait_analysis
+            .get_or_init(|| Arc::new(WaitAnalysis::of(&full.state, &full.known_deadlocks)))
     }
 
     pub(crate) fn findings(&self) -> &Findings {
         let full = self.full();
-        full.findings.get_or_init(|| Findings::of(&full.state, full.wait_analysis()))
+        full.findings
+            .get_or_init(|| Findings::of(&full.state, full.wait_analysis()))
     }
 }
 
@@ -170,7 +218,13 @@ impl Deref for Revision {
 
 impl fmt::Debug for Revision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Revision {} of {} znodes, {:?}", self.id, self.tree.len(), self.info.status)
+        write!(
+            f,
+            "Revision {} of {} znodes, {:?}",
+            self.id,
+            self.tree.len(),
+            self.info.status
+        )
     }
 }
 
@@ -185,19 +239,36 @@ impl Revision {
     /// `earlier` is an earlier result for the same rules. With it, only the changes since then are visited.
     pub fn restricted(full: &Arc<Self>, rules: &impl TreeRules, earlier: Option<&Self>) -> Self {
         let earlier = earlier.and_then(|visible| Some((visible.full.as_deref()?, visible)));
-        let tree = full.tree.restricted(rules, earlier.map(|(full, visible)| (&full.tree, &visible.tree)));
-        let mut state = ClusterState { tree, ..full.state.clone() };
+        let tree = full.tree.restricted(
+            rules,
+            earlier.map(|(full, visible)| (&full.tree, &visible.tree)),
+        );
+        let mut state = ClusterState {
+            tree,
+            ..full.state.clone()
+        };
         if state.info.znodes == full.tree.len() {
             state.info.znodes = state.tree.len();
         }
         state.catalog.locks = visible_entries(&state, earlier, |state| &state.catalog.locks);
         state.catalog.queues = visible_entries(&state, earlier, |state| &state.catalog.queues);
-        state.history.idle_locks = visible_entries(&state, earlier, |state| &state.history.idle_locks);
-        state.history.idle_queues = visible_entries(&state, earlier, |state| &state.history.idle_queues);
+        state.history.idle_locks =
+            visible_entries(&state, earlier, |state| &state.history.idle_locks);
+        state.history.idle_queues =
+            visible_entries(&state, earlier, |state| &state.history.idle_queues);
         // A sample counts all items. If some of them may be hidden, nothing is known about the others.
-        let samples = full.queue_samples.iter().filter(|(path, _)| !may_hide(rules, path.segments()));
-        state.queue_samples = samples.map(|(path, queue)| (path.clone(), queue.clone())).collect();
-        Self { state, full: Some(full.clone()), ..Self::default() }
+        let samples = full
+            .queue_samples
+            .iter()
+            .filter(|(path, _)| !may_hide(rules, path.segments()));
+        state.queue_samples = samples
+            .map(|(path, queue)| (path.clone(), queue.clone()))
+            .collect();
+        Self {
+            state,
+            full: Some(full.clone()),
+            ..Self::default()
+        }
     }
 
     /// The revision in which locks are recognised and actions are planned: this one, unless it is restricted.
@@ -207,7 +278,10 @@ impl Revision {
 
     /// Adds the client addresses to members. A restricted revision omits hidden members, and the identities of masked ones.
     pub(crate) fn visible_members(&self, members: Vec<Member>) -> Vec<Member> {
-        members.into_iter().filter_map(|member| self.visible_member(member)).collect()
+        members
+            .into_iter()
+            .filter_map(|member| self.visible_member(member))
+            .collect()
     }
 
     pub(crate) fn visible_member(&self, mut member: Member) -> Option<Member> {
@@ -216,16 +290,22 @@ impl Revision {
                 member.identity = None;
             }
             // Members of a barrier wait for a znode that does not exist yet.
-            let is_hidden = |path: &ZnodePath| self.tree.get(path).is_none() && full.tree.get(path).is_some();
+            let is_hidden =
+                |path: &ZnodePath| self.tree.get(path).is_none() && full.tree.get(path).is_some();
             member.waits_for = member.waits_for.filter(|path| !is_hidden(path));
         }
-        let client = member.session.and_then(|session| self.session_report.client_address(session));
+        let client = member
+            .session
+            .and_then(|session| self.session_report.client_address(session));
         member.client = client.map(str::to_owned);
         Some(member)
     }
 
     /// The ephemeral znodes of a session with their creation times, the oldest first.
-    pub(crate) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
+    pub(crate) fn ephemerals(
+        &self,
+        session: SessionId,
+    ) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
         let owned = self.catalog.ephemerals.owned_by(session);
         owned.filter(move |(_, path)| self.full.is_none() || self.tree.get(path).is_some())
     }
@@ -250,7 +330,9 @@ fn may_hide<'a>(rules: &impl TreeRules, mut path: impl Iterator<Item = &'a str>)
     rules.is_hidden()
         || match path.next() {
             None => rules.may_hide_below(),
-            Some(name) => rules.of_child(name).is_some_and(|rules| may_hide(&rules, path)),
+            Some(name) => rules
+                .of_child(name)
+                .is_some_and(|rules| may_hide(&rules, path)),
         }
 }
 
@@ -264,14 +346,20 @@ fn visible_entries<T: PartialEq>(
     let is_visible = |path: &ZnodePath| state.tree.get(path).is_some();
     let Some((before, restricted)) = earlier else {
         let mut visible = entries.clone();
-        entries.keys().filter(|path| !is_visible(path)).for_each(|path| drop(visible.remove(path)));
+        entries
+            .keys()
+            .filter(|path| !is_visible(path))
+            .for_each(|path| drop(visible.remove(path)));
         return visible;
     };
     let mut visible = entries_of(restricted).clone();
     for change in entries_of(before).diff(entries) {
         match change {
             DiffItem::Remove(path, _) => drop(visible.remove(path)),
-            DiffItem::Add(path, entry) | DiffItem::Update { new: (path, entry), .. } => {
+            DiffItem::Add(path, entry)
+            | DiffItem::Update {
+                new: (path, entry), ..
+            } => {
                 if is_visible(path) {
                     visible.insert(path.clone(), entry.clone());
                 }
@@ -289,8 +377,17 @@ mod tests {
     use crate::tree::Record;
 
     fn put(tree: &mut Tree, path: &str, session: i64) {
-        let stat = Stat { ephemeral_owner: session, ..Stat::default() };
-        tree.put(&ZnodePath::parse(path).unwrap(), Record { stat, ..Record::default() });
+        let stat = Stat {
+            ephemeral_owner: session,
+            ..Stat::default()
+        };
+        tree.put(
+            &ZnodePath::parse(path).unwrap(),
+            Record {
+                stat,
+                ..Record::default()
+            },
+        );
     }
 
     #[test]
@@ -298,11 +395,19 @@ mod tests {
         let mut tree = Tree::default();
         ["/l", "/d"].iter().for_each(|path| put(&mut tree, path, 0));
         for session in 1..3 {
-            put(&mut tree, &format!("/l/{session:032x}__lock__{session:010}"), session);
+            put(
+                &mut tree,
+                &format!("/l/{session:032x}__lock__{session:010}"),
+                session,
+            );
         }
-        let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
-        let next =
-            |revision: &Revision, tree: &Tree| revision.next(tree.clone(), info.clone(), Timestamp(1_000));
+        let info = ClusterInfo {
+            status: ClusterStatus::Live,
+            ..ClusterInfo::default()
+        };
+        let next = |revision: &Revision, tree: &Tree| {
+            revision.next(tree.clone(), info.clone(), Timestamp(1_000))
+        };
         let first = Revision::first(info.clone(), Timestamp(0));
         let first = next(&first, &tree);
         let analysis: *const WaitAnalysis = first.wait_analysis();
@@ -312,6 +417,11 @@ mod tests {
         put(&mut tree, &format!("/l/{:032x}__lock__0000000009", 9), 9);
         let third = next(&second, &tree);
         assert!(!std::ptr::eq(third.wait_analysis(), analysis));
-        assert_eq!(third.wait_analysis().blocked_by_lock(&ZnodePath::parse("/l").unwrap()), 2);
+        assert_eq!(
+            third
+                .wait_analysis()
+                .blocked_by_lock(&ZnodePath::parse("/l").unwrap()),
+            2
+        );
     }
 }

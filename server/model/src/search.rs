@@ -67,14 +67,31 @@ pub fn search<'a>(
     is_time_up: impl FnMut() -> bool,
     read_data: impl FnMut(&ZnodePath) -> Option<Vec<u8>>,
 ) -> SearchPage {
-    let page = SearchPage { total: tree.len(), ..SearchPage::default() };
-    let mut search = Search { query, now, limit, is_time_up, read_data, names: Vec::new(), page };
+    let page = SearchPage {
+        total: tree.len(),
+        ..SearchPage::default()
+    };
+    let mut search = Search {
+        query,
+        now,
+        limit,
+        is_time_up,
+        read_data,
+        names: Vec::new(),
+        page,
+    };
     let progress: Vec<_> = query.paths.iter().map(PathPattern::start).collect();
     let last: Vec<&str> = after.iter().flat_map(|path| path.segments()).collect();
-    let root = if after.is_none() { search.visit(tree.root(), &progress) } else { ControlFlow::Continue(()) };
+    let root = if after.is_none() {
+        search.visit(tree.root(), &progress)
+    } else {
+        ControlFlow::Continue(())
+    };
     if root.is_break() || search.visit_below(tree.root(), &progress, &last).is_break() {
         // The last znode has no next page.
-        search.page.next = search.path().filter(|path| tree.next_path(&ZnodePath::root(), path).is_some());
+        search.page.next = search
+            .path()
+            .filter(|path| tree.next_path(&ZnodePath::root(), path).is_some());
     }
     search.page
 }
@@ -89,7 +106,11 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
     ) -> ControlFlow<()> {
         let patterns = &self.query.paths;
         let step = |name: &str| -> Vec<PatternProgress> {
-            patterns.iter().zip(progress).map(|(pattern, progress)| pattern.step(*progress, name)).collect()
+            patterns
+                .iter()
+                .zip(progress)
+                .map(|(pattern, progress)| pattern.step(*progress, name))
+                .collect()
         };
         if let Some((&name, rest)) = last.split_first()
             && let Some(child) = parent.child(name)
@@ -117,9 +138,19 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 
     fn visit(&mut self, znode: &Znode, progress: &[PatternProgress]) -> ControlFlow<()> {
         self.page.searched += 1;
-        let is_included =
-            self.query.paths.iter().zip(progress).all(|(pattern, progress)| pattern.accepts(*progress));
-        if is_included && self.query.conditions.iter().all(|condition| condition.holds(znode, self.now)) {
+        let is_included = self
+            .query
+            .paths
+            .iter()
+            .zip(progress)
+            .all(|(pattern, progress)| pattern.accepts(*progress));
+        if is_included
+            && self
+                .query
+                .conditions
+                .iter()
+                .all(|condition| condition.holds(znode, self.now))
+        {
             self.search_texts(znode);
         }
         if self.page.items.len() >= self.limit || (self.is_time_up)() {
@@ -147,7 +178,9 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             }
         }
         if is_match && let Some(path) = self.path() {
-            self.page.items.push(query.describe(path, znode.stat(), data.as_deref()));
+            self.page
+                .items
+                .push(query.describe(path, znode.stat(), data.as_deref()));
         }
     }
 
@@ -167,16 +200,22 @@ impl SearchQuery {
         while !rest.is_empty() {
             let position = text[..text.len() - rest.len()].chars().count() + 1;
             let parsed = query.parse_term(rest);
-            rest = parsed.map_err(|reason| SearchQueryError { position, reason })?.trim_start();
+            rest = parsed
+                .map_err(|reason| SearchQueryError { position, reason })?
+                .trim_start();
         }
         Ok(query)
     }
 
     /// Adds the first term of a text, and returns the rest.
     fn parse_term<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
-        const KEYS: [&str; 9] =
-            ["path", "name", "data", "size", "children", "below", "older", "newer", "owner"];
-        let (key, value) = text.split_once(':').filter(|(key, _)| KEYS.contains(key)).unwrap_or(("", text));
+        const KEYS: [&str; 9] = [
+            "path", "name", "data", "size", "children", "below", "older", "newer", "owner",
+        ];
+        let (key, value) = text
+            .split_once(':')
+            .filter(|(key, _)| KEYS.contains(key))
+            .unwrap_or(("", text));
         let is_text = matches!(key, "" | "name" | "data");
         if let Some((pattern, rest)) = split_regex(value).filter(|_| is_text) {
             self.add_text(key, &mut RegexBuilder::new(pattern))?;
@@ -185,11 +224,19 @@ impl SearchQuery {
         let (word, rest) = split_word(value);
         let is_bare = key.is_empty() && !value.starts_with('"');
         if key == "path" || (is_bare && word.starts_with('/')) {
-            self.paths.push(PathPattern::parse_filter(word).map_err(|error| error.to_string())?);
+            self.paths
+                .push(PathPattern::parse_filter(word).map_err(|error| error.to_string())?);
         } else if is_bare && word == "ephemeral" {
-            self.conditions.push(Condition { number: owner, expected: Ordering::Greater, limit: 0 });
+            self.conditions.push(Condition {
+                number: owner,
+                expected: Ordering::Greater,
+                limit: 0,
+            });
         } else if is_text {
-            self.add_text(key, RegexBuilder::new(&regex::escape(word)).case_insensitive(true))?;
+            self.add_text(
+                key,
+                RegexBuilder::new(&regex::escape(word)).case_insensitive(true),
+            )?;
         } else {
             self.conditions.push(Condition::parse(key, word)?);
         }
@@ -198,35 +245,58 @@ impl SearchQuery {
 
     fn add_text(&mut self, key: &str, pattern: &mut RegexBuilder) -> Result<(), String> {
         if self.texts.len() == Self::MAX_TEXTS {
-            return Err(format!("search for at most {} words; put a phrase in quotes", Self::MAX_TEXTS));
+            return Err(format!(
+                "search for at most {} words; put a phrase in quotes",
+                Self::MAX_TEXTS
+            ));
         }
-        let pattern = pattern.size_limit(Self::MAX_REGEX_BYTES).build().map_err(|error| match error {
-            regex::Error::CompiledTooBig(_) => {
-                "the regular expression is too large; use smaller repetitions".to_owned()
-            }
-            error => invalid_regex(&error),
-        })?;
-        self.texts.push(TextTerm { pattern, in_names: key != "data", in_data: key != "name" });
+        let pattern =
+            pattern
+                .size_limit(Self::MAX_REGEX_BYTES)
+                .build()
+                .map_err(|error| match error {
+                    regex::Error::CompiledTooBig(_) => {
+                        "the regular expression is too large; use smaller repetitions".to_owned()
+                    }
+                    error => invalid_regex(&error),
+                })?;
+        self.texts.push(TextTerm {
+            pattern,
+            in_names: key != "data",
+            in_data: key != "name",
+        });
         Ok(())
     }
 
     /// Whether all texts occur in the name or in the data. `data` is `None` if it may not be read.
     fn matches(&self, name: &str, data: Option<&[u8]>) -> bool {
-        self.texts.iter().all(|text| text.is_in_name(name) || data.is_some_and(|data| text.is_in_data(data)))
+        self.texts
+            .iter()
+            .all(|text| text.is_in_name(name) || data.is_some_and(|data| text.is_in_data(data)))
     }
 
     /// Whether a znode with this name matches if it has the right data.
     fn may_match(&self, name: &str) -> bool {
-        self.texts.iter().all(|text| text.in_data || text.is_in_name(name))
+        self.texts
+            .iter()
+            .all(|text| text.in_data || text.is_in_name(name))
     }
 
     fn describe(&self, path: ZnodePath, stat: &Stat, data: Option<&[u8]>) -> SearchMatch {
         let find = |is_searched: fn(&&TextTerm) -> bool, bytes: &[u8], max_before| {
-            let found = self.texts.iter().filter(is_searched).find_map(|text| text.pattern.find(bytes))?;
+            let found = self
+                .texts
+                .iter()
+                .filter(is_searched)
+                .find_map(|text| text.pattern.find(bytes))?;
             Some(excerpt(bytes, &found, max_before))
         };
         SearchMatch {
-            name: find(|text| text.in_names, path.name().as_bytes(), MAX_EXCERPT_CHARS),
+            name: find(
+                |text| text.in_names,
+                path.name().as_bytes(),
+                MAX_EXCERPT_CHARS,
+            ),
             data: data.and_then(|data| find(|text| text.in_data, data, 30)),
             size: stat.data_length,
             changed: stat.mtime,
@@ -248,15 +318,24 @@ impl TextTerm {
 impl Condition {
     fn parse(key: &str, value: &str) -> Result<Self, String> {
         let count = |number: fn(&Znode, Timestamp) -> u64| {
-            let (expected, limit) = parse_comparison(value)
-                .ok_or_else(|| format!("write a number, for example `{key}:>1000` or `{key}:<10k`"))?;
-            Ok(Self { number, expected, limit })
+            let (expected, limit) = parse_comparison(value).ok_or_else(|| {
+                format!("write a number, for example `{key}:>1000` or `{key}:<10k`")
+            })?;
+            Ok(Self {
+                number,
+                expected,
+                limit,
+            })
         };
         let age = |expected| {
             let age = humantime::parse_duration(value)
                 .map_err(|_| format!("write an age, for example `{key}:30d` or `{key}:1h`"))?;
             let limit = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-            Ok(Self { number: |znode, now| znode.stat().mtime.millis_until(now), expected, limit })
+            Ok(Self {
+                number: |znode, now| znode.stat().mtime.millis_until(now),
+                expected,
+                limit,
+            })
         };
         match key {
             "size" => count(|znode, _| u64::try_from(znode.stat().data_length).unwrap_or_default()),
@@ -265,8 +344,14 @@ impl Condition {
             "older" => age(Ordering::Greater),
             "newer" => age(Ordering::Less),
             _ => {
-                let session = value.parse::<SessionId>().map_err(|error| error.to_string())?;
-                Ok(Self { number: owner, expected: Ordering::Equal, limit: session.0 as u64 })
+                let session = value
+                    .parse::<SessionId>()
+                    .map_err(|error| error.to_string())?;
+                Ok(Self {
+                    number: owner,
+                    expected: Ordering::Equal,
+                    limit: session.0 as u64,
+                })
             }
         }
     }
@@ -290,7 +375,9 @@ fn parse_comparison(text: &str) -> Option<(Ordering, u64)> {
     };
     let (digits, unit) = match number.strip_suffix(['k', 'K']) {
         Some(digits) => (digits, 1_000),
-        None => number.strip_suffix(['m', 'M']).map_or((number, 1), |digits| (digits, 1_000_000)),
+        None => number
+            .strip_suffix(['m', 'M'])
+            .map_or((number, 1), |digits| (digits, 1_000_000)),
     };
     Some((expected, digits.parse::<u64>().ok()?.checked_mul(unit)?))
 }
@@ -305,7 +392,8 @@ fn split_regex(text: &str) -> Option<(&str, &str)> {
         is_end
     })?;
     let (pattern, rest) = (&body[..end], &body[end + 1..]);
-    (end > 0 && (rest.is_empty() || rest.starts_with(char::is_whitespace))).then_some((pattern, rest))
+    (end > 0 && (rest.is_empty() || rest.starts_with(char::is_whitespace)))
+        .then_some((pattern, rest))
 }
 
 /// Splits `word rest` or `"several words" rest`.

@@ -42,10 +42,14 @@ impl SessionReport {
 impl LockWatches {
     /// Whether all watches of a session are known, as they were after a transaction. Only then does a missing watch mean anything.
     pub(crate) fn covers(&self, session: SessionId, since: Zxid) -> bool {
-        self.reported.get(&session).is_some_and(|zxid| *zxid >= since)
+        self.reported
+            .get(&session)
+            .is_some_and(|zxid| *zxid >= since)
     }
 
     pub(crate) fn contains(&self, session: SessionId, path: &ZnodePath) -> bool {
-        self.by_path.get(path).is_some_and(|sessions| sessions.contains(&session))
+        self.by_path
+            .get(path)
+            .is_some_and(|sessions| sessions.contains(&session))
     }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+    ClientInfo, ClusterInfo, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use crate::catalog::Catalog;
@@ -67,8 +68,16 @@ pub struct SeverityLevels {
 impl Default for Thresholds {
     fn default() -> Self {
         Self {
-            held: SeverityLevels { watch: 60, warn: 300, critical: 600 },
-            waiting: SeverityLevels { watch: 10, warn: 30, critical: 60 },
+            held: SeverityLevels {
+                watch: 60,
+                warn: 300,
+                critical: 600,
+            },
+            waiting: SeverityLevels {
+                watch: 10,
+                warn: 30,
+                critical: 60,
+            },
             queue: 300,
             taken: 300,
             returns: 5,
@@ -81,9 +90,15 @@ impl Default for Thresholds {
 
 impl SeverityLevels {
     pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
-        let levels =
-            [(self.critical, Severity::Critical), (self.warn, Severity::Warn), (self.watch, Severity::Info)];
-        levels.into_iter().find(|(threshold, _)| seconds >= *threshold).map(|(_, severity)| severity)
+        let levels = [
+            (self.critical, Severity::Critical),
+            (self.warn, Severity::Warn),
+            (self.watch, Severity::Info),
+        ];
+        levels
+            .into_iter()
+            .find(|(threshold, _)| seconds >= *threshold)
+            .map(|(_, severity)| severity)
     }
 }
 
@@ -123,7 +138,11 @@ impl ClusterState {
 
     /// The lock at a path, idle or not.
     pub(crate) fn lock(&self, path: &ZnodePath) -> Option<&DetectedLock> {
-        self.catalog.locks.get(path).or_else(|| self.history.idle_locks.get(path)).map(Arc::as_ref)
+        self.catalog
+            .locks
+            .get(path)
+            .or_else(|| self.history.idle_locks.get(path))
+            .map(Arc::as_ref)
     }
 
     /// All locks, the idle ones last.
@@ -134,7 +153,11 @@ impl ClusterState {
 
     /// The queue at a path, empty or not.
     pub(crate) fn queue(&self, path: &ZnodePath) -> Option<&DetectedQueue> {
-        self.catalog.queues.get(path).or_else(|| self.history.idle_queues.get(path)).map(Arc::as_ref)
+        self.catalog
+            .queues
+            .get(path)
+            .or_else(|| self.history.idle_queues.get(path))
+            .map(Arc::as_ref)
     }
 
     /// All queues, the empty ones last.
@@ -146,14 +169,24 @@ impl ClusterState {
     /// The lock whose directory or inner directory contains a znode.
     pub(crate) fn lock_around(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
         let parent = path.parent()?;
-        let lock = |path: ZnodePath| self.catalog.locks.get(&path).map(|lock| (path, lock.as_ref()));
+        let lock = |path: ZnodePath| {
+            self.catalog
+                .locks
+                .get(&path)
+                .map(|lock| (path, lock.as_ref()))
+        };
         lock(parent.clone()).or_else(|| lock(outer_directory(&parent)?))
     }
 
     /// Like [`Self::lock_around`], but also finds single-znode locks.
     pub(crate) fn lock_of(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
-        let own = self.catalog.locks.get(path).filter(|lock| matches!(lock.rule, HolderRule::Znode { .. }));
-        own.map(|lock| (path.clone(), lock.as_ref())).or_else(|| self.lock_around(path))
+        let own = self
+            .catalog
+            .locks
+            .get(path)
+            .filter(|lock| matches!(lock.rule, HolderRule::Znode { .. }));
+        own.map(|lock| (path.clone(), lock.as_ref()))
+            .or_else(|| self.lock_around(path))
     }
 
     /// The lock for which a znode contends, and the znode as its member.
@@ -180,22 +213,39 @@ impl ClusterState {
     pub(crate) fn returning_item(&self, path: &ZnodePath, czxid: Zxid) -> Option<&ReturningItem> {
         let directory = path.parent()?;
         let by_queue = &self.history.returning_items;
-        let items = by_queue.get(&directory).or_else(|| by_queue.get(&outer_directory(&directory)?))?;
-        items.find(&ZnodeId { czxid, name: path.name().into() }, self.thresholds.returns, self.at)
+        let items = by_queue
+            .get(&directory)
+            .or_else(|| by_queue.get(&outer_directory(&directory)?))?;
+        items.find(
+            &ZnodeId {
+                czxid,
+                name: path.name().into(),
+            },
+            self.thresholds.returns,
+            self.at,
+        )
     }
 
     /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.
     pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledLease)> {
         let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
-        self.history.stalled_leases.iter().filter(move |(_, stalled)| is_old(stalled.since))
+        self.history
+            .stalled_leases
+            .iter()
+            .filter(move |(_, stalled)| is_old(stalled.since))
     }
 
     /// The client of a znode's owner, if the report is recent and newer than the znode. An older report says nothing about the present:
     /// the client was connected when it created the znode.
-    pub(crate) fn current_client(&self, owner: Option<SessionId>, created: Timestamp) -> Option<&ClientInfo> {
+    pub(crate) fn current_client(
+        &self,
+        owner: Option<SessionId>,
+        created: Timestamp,
+    ) -> Option<&ClientInfo> {
         const MAX_REPORT_AGE_MS: u64 = 15_000;
         let report = &self.session_report;
-        let is_current = report.at >= created && report.at.millis_until(self.at) <= MAX_REPORT_AGE_MS;
+        let is_current =
+            report.at >= created && report.at.millis_until(self.at) <= MAX_REPORT_AGE_MS;
         report.clients.get(&owner?).filter(|_| is_current)
     }
 
@@ -208,6 +258,9 @@ impl ClusterState {
     pub(crate) fn stuck_readers(&self, lock: &WatchedLock<'_>) -> Vec<(Member, Member)> {
         const MAX_REPORTED: usize = 3;
         let stuck = self.watch_analysis.stuck_readers(lock.directory.path);
-        stuck.filter_map(|stuck| lock.current_members(stuck)).take(MAX_REPORTED).collect()
+        stuck
+            .filter_map(|stuck| lock.current_members(stuck))
+            .take(MAX_REPORTED)
+            .collect()
     }
 }

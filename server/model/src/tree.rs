@@ -66,7 +66,11 @@ pub enum PutResult {
 
 impl Default for Record {
     fn default() -> Self {
-        Self { stat: Stat::default(), data: Arc::default(), readable: true }
+        Self {
+            stat: Stat::default(),
+            data: Arc::default(),
+            readable: true,
+        }
     }
 }
 
@@ -129,7 +133,9 @@ impl Znode {
     }
 
     pub(crate) fn data_contains(&self, text: &str) -> bool {
-        self.data().windows(text.len()).any(|part| part == text.as_bytes())
+        self.data()
+            .windows(text.len())
+            .any(|part| part == text.as_bytes())
     }
 
     pub fn record(&self) -> &Record {
@@ -138,12 +144,16 @@ impl Znode {
 
     /// The children, sorted by the bytes of their names.
     pub fn children(&self) -> impl Iterator<Item = (&str, &Self)> {
-        self.child_map().iter().map(|(name, child)| (&**name, &*child.0))
+        self.child_map()
+            .iter()
+            .map(|(name, child)| (&**name, &*child.0))
     }
 
     /// The children whose names sort after `name`.
     pub fn children_after<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a str, &'a Self)> {
-        let children = self.child_map().range::<_, str>((Excluded(name), Unbounded));
+        let children = self
+            .child_map()
+            .range::<_, str>((Excluded(name), Unbounded));
         children.map(|(name, child)| (&**name, &*child.0))
     }
 
@@ -165,16 +175,25 @@ impl Znode {
     }
 
     fn new(record: Record, below: Descendants) -> Self {
-        Self { record, below: (!below.children.is_empty()).then(|| Box::new(below)) }
+        Self {
+            record,
+            below: (!below.children.is_empty()).then(|| Box::new(below)),
+        }
     }
 
     fn leaf(record: Record) -> Self {
-        Self { record, below: None }
+        Self {
+            record,
+            below: None,
+        }
     }
 
     /// A persistent znode with the data of this one.
     pub(crate) fn with_same_data(&self) -> Self {
-        Self::leaf(Record { stat: Stat::default(), ..self.record.clone() })
+        Self::leaf(Record {
+            stat: Stat::default(),
+            ..self.record.clone()
+        })
     }
 
     pub(crate) fn child_map(&self) -> &OrdMap<Name, Child> {
@@ -184,11 +203,17 @@ impl Znode {
 
     /// Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn repacked(&self) -> Self {
-        let record = Record { data: Arc::from(&*self.record.data), ..self.record.clone() };
-        let child =
-            |(name, child): (&Name, &Child)| (Name::from(&**name), Child(Arc::new(child.0.repacked())));
-        let below =
-            self.below.as_ref().map(|below| Box::new(Descendants::of(below.children.iter().map(child))));
+        let record = Record {
+            data: Arc::from(&*self.record.data),
+            ..self.record.clone()
+        };
+        let child = |(name, child): (&Name, &Child)| {
+            (Name::from(&**name), Child(Arc::new(child.0.repacked())))
+        };
+        let below = self
+            .below
+            .as_ref()
+            .map(|below| Box::new(Descendants::of(below.children.iter().map(child))));
         Self { record, below }
     }
 }
@@ -197,11 +222,20 @@ impl Descendants {
     /// `children` are sorted by name.
     fn of(children: impl Iterator<Item = (Name, Child)>) -> Self {
         // Ascending inserts would leave the nodes of the B-tree half empty.
-        let (even, odd): (Vec<_>, Vec<_>) = children.enumerate().partition(|(index, _)| index % 2 == 0);
-        let children: OrdMap<Name, Child> = even.into_iter().chain(odd).map(|(_, child)| child).collect();
+        let (even, odd): (Vec<_>, Vec<_>) =
+            children.enumerate().partition(|(index, _)| index % 2 == 0);
+        let children: OrdMap<Name, Child> = even
+            .into_iter()
+            .chain(odd)
+            .map(|(_, child)| child)
+            .collect();
         let sizes = children.values().map(Child::size);
         let (znodes, bytes) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));
-        Self { children, znodes, bytes }
+        Self {
+            children,
+            znodes,
+            bytes,
+        }
     }
 
     fn insert(&mut self, name: Name, child: Child) {
@@ -212,7 +246,10 @@ impl Descendants {
     }
 
     fn remove(&mut self, name: &str) {
-        let (znodes, bytes) = self.children.remove(name).map_or((0, 0), |child| child.size());
+        let (znodes, bytes) = self
+            .children
+            .remove(name)
+            .map_or((0, 0), |child| child.size());
         (self.znodes, self.bytes) = (self.znodes - znodes, self.bytes - bytes);
     }
 }
@@ -226,7 +263,8 @@ impl Tree {
     pub const MAX_DEPTH: usize = 256;
 
     pub fn get(&self, path: &ZnodePath) -> Option<&Znode> {
-        path.segments().try_fold(self.root(), |znode, name| znode.child(name))
+        path.segments()
+            .try_fold(self.root(), |znode, name| znode.child(name))
     }
 
     pub fn root(&self) -> &Znode {
@@ -247,7 +285,9 @@ impl Tree {
     /// Creates or changes a znode, but not its children.
     pub fn put(&mut self, path: &ZnodePath, record: Record) -> PutResult {
         let record = record.truncated();
-        let Some(znode) = self.get(path) else { return self.create(path, record) };
+        let Some(znode) = self.get(path) else {
+            return self.create(path, record);
+        };
         if znode.record == record {
             return PutResult::Unchanged;
         }
@@ -269,7 +309,9 @@ impl Tree {
     /// Sorted from the root down.
     pub(crate) fn missing_ancestors(&self, path: &ZnodePath) -> Vec<ZnodePath> {
         let ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
-        let mut missing: Vec<_> = ancestors.take_while(|path| self.get(path).is_none()).collect();
+        let mut missing: Vec<_> = ancestors
+            .take_while(|path| self.get(path).is_none())
+            .collect();
         missing.reverse();
         missing
     }
@@ -280,7 +322,8 @@ impl Tree {
             return false;
         };
         let (removed, bytes) = (znode.descendants().saturating_add(1), znode.subtree_bytes());
-        let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg()) else {
+        let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg())
+        else {
             return false;
         };
         if let Some(below) = &mut parent.below {
@@ -292,7 +335,9 @@ impl Tree {
 
     /// Copies the tree into new memory. After a tree has shrunk, its remaining znodes keep many almost empty pages allocated.
     pub fn repacked(&self) -> Self {
-        Self { root: Arc::new(self.root.repacked()) }
+        Self {
+            root: Arc::new(self.root.repacked()),
+        }
     }
 
     /// All znodes with their paths, depth first, siblings sorted by name.
@@ -302,11 +347,17 @@ impl Tree {
 
     /// Like [`Self::walk`], for a znode and everything below it. Empty if it does not exist.
     pub fn subtree(&self, path: &ZnodePath) -> impl Iterator<Item = (ZnodePath, &Znode)> + use<'_> {
-        let mut open: Vec<_> = self.get(path).map(|znode| (path.clone(), znode)).into_iter().collect();
+        let mut open: Vec<_> = self
+            .get(path)
+            .map(|znode| (path.clone(), znode))
+            .into_iter()
+            .collect();
         std::iter::from_fn(move || {
             let (path, znode) = open.pop()?;
             let children = znode.child_map().iter().rev();
-            open.extend(children.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))));
+            open.extend(
+                children.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))),
+            );
             Some((path, znode))
         })
     }
@@ -315,19 +366,25 @@ impl Tree {
     pub fn next_path(&self, top: &ZnodePath, path: &ZnodePath) -> Option<ZnodePath> {
         // No name is empty, so this finds the first child if `name` is empty.
         let first_after = |parent: &ZnodePath, name: &str| {
-            self.get(parent)?.children_after(name).find_map(|(name, _)| parent.child(name).ok())
+            self.get(parent)?
+                .children_after(name)
+                .find_map(|(name, _)| parent.child(name).ok())
         };
         let ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
         let next_siblings = ancestors
             .take_while(|path| path != top)
             .filter_map(|path| first_after(&path.parent()?, path.name()));
-        first_after(path, "").into_iter().chain(next_siblings).next()
+        first_after(path, "")
+            .into_iter()
+            .chain(next_siblings)
+            .next()
     }
 
     fn create(&mut self, path: &ZnodePath, record: Record) -> PutResult {
         let parent = path.parent().filter(|parent| self.get(parent).is_some());
         let parent = parent.filter(|_| path.depth() <= Self::MAX_DEPTH);
-        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, 1, record.bytes())) else {
+        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, 1, record.bytes()))
+        else {
             return PutResult::Orphan;
         };
         let below = parent.below.get_or_insert_default();
@@ -384,22 +441,33 @@ pub(crate) fn names_by_parent(differences: &[Difference]) -> BTreeMap<ZnodePath,
 
 fn compare(path: &ZnodePath, before: &Znode, after: &Znode, found: &mut Vec<Difference>) {
     if before.record() != after.record() {
-        found.push(Difference { path: path.clone(), kind: DifferenceKind::Changed });
+        found.push(Difference {
+            path: path.clone(),
+            kind: DifferenceKind::Changed,
+        });
     }
     for item in before.child_map().diff(after.child_map()) {
-        let (DiffItem::Add(name, _) | DiffItem::Remove(name, _) | DiffItem::Update { new: (name, _), .. }) =
-            item;
+        let (DiffItem::Add(name, _)
+        | DiffItem::Remove(name, _)
+        | DiffItem::Update { new: (name, _), .. }) = item;
         let Ok(path) = path.child(name) else { continue };
         match item {
-            DiffItem::Add(_, child) => add_subtree(&path, child.znode(), DifferenceKind::Created, found),
-            DiffItem::Remove(_, child) => add_subtree(&path, child.znode(), DifferenceKind::Deleted, found),
+            DiffItem::Add(_, child) => {
+                add_subtree(&path, child.znode(), DifferenceKind::Created, found)
+            }
+            DiffItem::Remove(_, child) => {
+                add_subtree(&path, child.znode(), DifferenceKind::Deleted, found)
+            }
             DiffItem::Update { old, new } => compare(&path, old.1.znode(), new.1.znode(), found),
         }
     }
 }
 
 fn add_subtree(path: &ZnodePath, znode: &Znode, kind: DifferenceKind, found: &mut Vec<Difference>) {
-    found.push(Difference { path: path.clone(), kind });
+    found.push(Difference {
+        path: path.clone(),
+        kind,
+    });
     for (name, child) in znode.children() {
         if let Ok(path) = path.child(name) {
             add_subtree(&path, child, kind, found);

@@ -39,9 +39,10 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
     const MAX_LISTED_HOLDERS: usize = 4;
     match view {
         // Omit the revision number, or every revision would cause a delta.
-        View::Status => {
-            Content::Status(ClusterInfo { revision: RevisionId::default(), ..revision.info.clone() })
-        }
+        View::Status => Content::Status(ClusterInfo {
+            revision: RevisionId::default(),
+            ..revision.info.clone()
+        }),
         View::Overview => Content::Overview(Box::new(overview(revision))),
         View::Locks { query, sort, limit } => {
             let paths = lock_paths(revision, query, *sort);
@@ -50,21 +51,38 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
                 lock.waiters.truncate(1);
                 Some(lock)
             });
-            Content::Locks(LockList { sort: *sort, total: saturating_u32(paths.len()), rows: rows.collect() })
+            Content::Locks(LockList {
+                sort: *sort,
+                total: saturating_u32(paths.len()),
+                rows: rows.collect(),
+            })
         }
         View::Lock { path } => {
             let Some(mut lock) = lock(revision, path, MAX_MEMBERS) else {
                 return Content::Lock(LockDetail::default());
             };
-            let (holders, waiters) = (std::mem::take(&mut lock.holders), std::mem::take(&mut lock.waiters));
+            let (holders, waiters) = (
+                std::mem::take(&mut lock.holders),
+                std::mem::take(&mut lock.waiters),
+            );
             let because = lock_detection_reason(revision, path);
             let (remedies, cures) = remedies(revision, path);
             let lock = Some(Box::new(lock));
-            Content::Lock(LockDetail { lock, holders, waiters, because, remedies, cures })
+            Content::Lock(LockDetail {
+                lock,
+                holders,
+                waiters,
+                because,
+                remedies,
+                cures,
+            })
         }
         View::Queues { query, sort, limit } => {
             let paths = queue_paths(revision, query, *sort);
-            let rows = paths.iter().take(*limit as usize).filter_map(|path| queue(revision, path));
+            let rows = paths
+                .iter()
+                .take(*limit as usize)
+                .filter_map(|path| queue(revision, path));
             Content::Queues(QueueList {
                 sort: *sort,
                 total: saturating_u32(paths.len()),
@@ -77,7 +95,9 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
             items: items(revision, path, *start as usize, *limit as usize).unwrap_or_default(),
             because: queue_detection_reason(revision, path),
         }),
-        View::Sessions { query, limit } => Content::Sessions(sessions(revision, query, *limit as usize)),
+        View::Sessions { query, limit } => {
+            Content::Sessions(sessions(revision, query, *limit as usize))
+        }
         View::Session { session: id } => Content::Session(session(revision, *id)),
         View::Waits => Content::Waits(waits(revision)),
         View::Findings { code, limit } => {
@@ -85,9 +105,12 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
         }
         View::Children(range) => Content::Children(children(revision, range)),
         View::Node { path } => Content::Node(node(revision, path).map(Box::new)),
-        View::Journal { limit, .. } => {
-            Content::Journal(Journal { limit: *limit, dropped: 0, newest: 0, events: Vec::new() })
-        }
+        View::Journal { limit, .. } => Content::Journal(Journal {
+            limit: *limit,
+            dropped: 0,
+            newest: 0,
+            events: Vec::new(),
+        }),
     }
 }
 
@@ -105,7 +128,10 @@ pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> 
 }
 
 /// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
-pub fn waiting_sessions(revision: &Revision, lock: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
+pub fn waiting_sessions(
+    revision: &Revision,
+    lock: &ZnodePath,
+) -> impl Iterator<Item = Option<SessionId>> {
     revision.wait_analysis().sessions_waiting_for(lock)
 }
 
@@ -117,7 +143,11 @@ pub fn all_findings(revision: &Revision) -> &[Finding] {
 /// The findings of one code or of all, the worst first.
 pub fn findings(revision: &Revision, code: Option<&str>, limit: usize) -> FindingList {
     let findings = all_findings(revision);
-    let matching = || findings.iter().filter(|finding| code.is_none_or(|code| finding.code == code));
+    let matching = || {
+        findings
+            .iter()
+            .filter(|finding| code.is_none_or(|code| finding.code == code))
+    };
     FindingList {
         total: saturating_u32(matching().count()),
         counts: finding_counts(findings),

@@ -41,30 +41,51 @@ impl WaitAnalysis {
         let input = WaitInput::of(state);
         let (blocked_by_lock, blocked_by_session) = blocked::count_blocked(&input);
         let deadlocks = deadlock::find(state, &input, known);
-        Self { input, blocked_by_lock, blocked_by_session, deadlocks }
+        Self {
+            input,
+            blocked_by_lock,
+            blocked_by_session,
+            deadlocks,
+        }
     }
 
     /// The number of contenders that wait for a lock, directly or through other locks.
     pub(crate) fn blocked_by_lock(&self, path: &ZnodePath) -> u32 {
-        self.input.lock_index(path).map_or(0, |index| self.blocked_by_lock[index])
+        self.input
+            .lock_index(path)
+            .map_or(0, |index| self.blocked_by_lock[index])
     }
 
     /// The number of contenders that wait for a session, directly or through other sessions.
     pub(crate) fn blocked_by_session(&self, session: SessionId) -> u32 {
-        self.input.session_index(session).map_or(0, |index| self.blocked_by_session[index])
+        self.input
+            .session_index(session)
+            .map_or(0, |index| self.blocked_by_session[index])
     }
 
     /// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
-    pub(crate) fn sessions_waiting_for(&self, path: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
+    pub(crate) fn sessions_waiting_for(
+        &self,
+        path: &ZnodePath,
+    ) -> impl Iterator<Item = Option<SessionId>> {
         let lock = self.input.lock_index(path);
-        let waiters = lock.into_iter().flat_map(move |index| &self.input.locks[index].waiters);
+        let waiters = lock
+            .into_iter()
+            .flat_map(move |index| &self.input.locks[index].waiters);
         waiters.map(move |waiter| waiter.session.map(|index| self.input.sessions[index].id))
     }
 
     /// The first locks for which a session waits.
     pub(crate) fn locks_awaited_by(&self, session: SessionId) -> Vec<ZnodePath> {
-        let Some(index) = self.input.session_index(session) else { return Vec::new() };
-        self.lock_paths(self.input.sessions[index].waits.iter().map(|(lock, _)| *lock))
+        let Some(index) = self.input.session_index(session) else {
+            return Vec::new();
+        };
+        self.lock_paths(
+            self.input.sessions[index]
+                .waits
+                .iter()
+                .map(|(lock, _)| *lock),
+        )
     }
 
     pub(crate) fn deadlocks(&self) -> impl Iterator<Item = &Deadlock> {
@@ -72,20 +93,31 @@ impl WaitAnalysis {
     }
 
     pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
-        self.deadlocks.iter().map(|tracked| (tracked.links.clone(), tracked.since)).collect()
+        self.deadlocks
+            .iter()
+            .map(|tracked| (tracked.links.clone(), tracked.since))
+            .collect()
     }
 
     /// The sessions that block the most, those in deadlocks first, and the edges between them.
     pub(crate) fn graph(&self, state: &ClusterState) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
         let input = &self.input;
-        let deadlocked = self.deadlocks.iter().flat_map(|tracked| tracked.sessions.iter().copied());
+        let deadlocked = self
+            .deadlocks
+            .iter()
+            .flat_map(|tracked| tracked.sessions.iter().copied());
         let deadlocked: BTreeSet<usize> = deadlocked.collect();
         let waits = |index: usize| !input.sessions[index].waits.is_empty();
         let mut order: Vec<usize> = (0..input.sessions.len()).collect();
         order.sort_by_key(|index| {
             let blocked = Reverse(self.blocked_by_session[*index]);
-            (!deadlocked.contains(index), blocked, waits(*index), input.sessions[*index].id)
+            (
+                !deadlocked.contains(index),
+                blocked,
+                waits(*index),
+                input.sessions[*index].id,
+            )
         });
         let left_out = saturating_u32(order.len().saturating_sub(WaitGraph::MAX_SESSIONS));
         order.truncate(WaitGraph::MAX_SESSIONS);
@@ -94,7 +126,10 @@ impl WaitAnalysis {
             WaitNode {
                 session: session.id,
                 identity: session.identity.clone(),
-                client: state.session_report.client_address(session.id).map(str::to_owned),
+                client: state
+                    .session_report
+                    .client_address(session.id)
+                    .map(str::to_owned),
                 holds: self.lock_paths(session.holds.iter().copied()),
                 waits: self.lock_paths(session.waits.iter().map(|(lock, _)| *lock)),
                 behind: blocked,
@@ -109,7 +144,8 @@ impl WaitAnalysis {
             for (lock_index, waiter) in &input.sessions[*index].waits {
                 let lock = &input.locks[*lock_index];
                 for (blocker, held) in self.blockers(*lock_index, *waiter) {
-                    let is_shown = shown.contains(&blocker) && blocker != *index && edges.len() < MAX_EDGES;
+                    let is_shown =
+                        shown.contains(&blocker) && blocker != *index && edges.len() < MAX_EDGES;
                     if !is_shown || !known.insert((*index, blocker, *lock_index)) {
                         continue;
                     }
@@ -125,7 +161,12 @@ impl WaitAnalysis {
             }
         }
         let deadlocks = self.deadlocks().cloned().collect();
-        WaitGraph { sessions: sessions.collect(), edges, deadlocks, left_out }
+        WaitGraph {
+            sessions: sessions.collect(),
+            edges,
+            deadlocks,
+            left_out,
+        }
     }
 
     /// The direct blockers of a waiter, and whether they hold the lock. The list is capped, because a writer may wait for a thousand
@@ -134,9 +175,17 @@ impl WaitAnalysis {
         const MAX_HOLDERS: usize = 16;
         let lock = &self.input.locks[lock];
         match lock.waiters[waiter].waits_for {
-            Some(other) => lock.waiters[other].session.map(|session| (session, false)).into_iter().collect(),
+            Some(other) => lock.waiters[other]
+                .session
+                .map(|session| (session, false))
+                .into_iter()
+                .collect(),
             None => {
-                let holders = lock.holders.iter().filter_map(|holder| holder.session).take(MAX_HOLDERS);
+                let holders = lock
+                    .holders
+                    .iter()
+                    .filter_map(|holder| holder.session)
+                    .take(MAX_HOLDERS);
                 holders.map(|session| (session, true)).collect()
             }
         }
@@ -146,6 +195,8 @@ impl WaitAnalysis {
         const MAX_LOCKS: usize = 100;
         let mut known = BTreeSet::new();
         let locks = locks.filter(|lock| known.insert(*lock)).take(MAX_LOCKS);
-        locks.map(|lock| self.input.locks[lock].path.clone()).collect()
+        locks
+            .map(|lock| self.input.locks[lock].path.clone())
+            .collect()
     }
 }

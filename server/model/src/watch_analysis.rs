@@ -7,7 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::{Confidence, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    Confidence, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
 
 use crate::catalog::{Catalog, EphemeralIndex};
 use crate::holders::HolderRule;
@@ -104,7 +106,11 @@ impl WatchAnalysis {
                     Some(HolderCheck::Unavailable | HolderCheck::Pending)
                 )
             };
-            let still_failed: Vec<_> = self.waiting_holders(path).filter(is_open).cloned().collect();
+            let still_failed: Vec<_> = self
+                .waiting_holders(path)
+                .filter(is_open)
+                .cloned()
+                .collect();
             latest.waiting_holders.extend(still_failed);
 
             let previous = match self.0.get(path) {
@@ -112,7 +118,14 @@ impl WatchAnalysis {
                 Some(known) if known.at < at => Some(known.latest.clone()),
                 _ => None,
             };
-            (path.clone(), LockReports { at, latest, previous })
+            (
+                path.clone(),
+                LockReports {
+                    at,
+                    latest,
+                    previous,
+                },
+            )
         });
         Self(reports.collect())
     }
@@ -127,26 +140,42 @@ impl WatchAnalysis {
         &self,
         lock: &ZnodePath,
     ) -> impl Iterator<Item = (&ZnodePath, SilentWaiter)> {
-        self.last_two(lock).into_iter().flat_map(|(latest, previous)| {
-            latest.silent_waiters.iter().filter_map(|(path, new)| {
-                let old = previous.silent_waiters.get(path)?;
-                let same = (old.czxid, &old.predecessor, &old.watched)
-                    == (new.czxid, &new.predecessor, &new.watched);
-                let deleted = old.deleted.intersection(&new.deleted).cloned().collect();
-                same.then(|| (path, SilentWaiter { deleted, ..new.clone() }))
+        self.last_two(lock)
+            .into_iter()
+            .flat_map(|(latest, previous)| {
+                latest.silent_waiters.iter().filter_map(|(path, new)| {
+                    let old = previous.silent_waiters.get(path)?;
+                    let same = (old.czxid, &old.predecessor, &old.watched)
+                        == (new.czxid, &new.predecessor, &new.watched);
+                    let deleted = old.deleted.intersection(&new.deleted).cloned().collect();
+                    same.then(|| {
+                        (
+                            path,
+                            SilentWaiter {
+                                deleted,
+                                ..new.clone()
+                            },
+                        )
+                    })
+                })
             })
-        })
     }
 
     pub(crate) fn stuck_readers(&self, lock: &ZnodePath) -> impl Iterator<Item = &StuckReader> {
         self.in_both(lock, |problems| &problems.stuck_readers)
     }
 
-    pub(crate) fn waiting_holders(&self, lock: &ZnodePath) -> impl Iterator<Item = &(ZnodePath, Zxid)> {
+    pub(crate) fn waiting_holders(
+        &self,
+        lock: &ZnodePath,
+    ) -> impl Iterator<Item = &(ZnodePath, Zxid)> {
         self.in_both(lock, |problems| &problems.waiting_holders)
     }
 
-    pub(crate) fn phantoms(&self, lock: &ZnodePath) -> impl Iterator<Item = &(ZnodePath, SessionId)> {
+    pub(crate) fn phantoms(
+        &self,
+        lock: &ZnodePath,
+    ) -> impl Iterator<Item = &(ZnodePath, SessionId)> {
         self.in_both(lock, |problems| &problems.phantoms)
     }
 
@@ -160,10 +189,17 @@ impl WatchAnalysis {
         both.flat_map(move |(latest, previous)| of_kind(latest).intersection(of_kind(previous)))
     }
 
-    pub(crate) fn check_holder(&self, lock: &ZnodePath, holder: &Member, now: Timestamp) -> HolderCheck {
+    pub(crate) fn check_holder(
+        &self,
+        lock: &ZnodePath,
+        holder: &Member,
+        now: Timestamp,
+    ) -> HolderCheck {
         /// Older reports cannot pass the holder check.
         const MAX_AGE_MS: u64 = 10_000;
-        let Some(reports) = self.0.get(lock) else { return HolderCheck::Pending };
+        let Some(reports) = self.0.get(lock) else {
+            return HolderCheck::Pending;
+        };
         let key = (holder.path.clone(), holder.czxid);
         if self.waiting_holders(lock).any(|waiting| *waiting == key) {
             return HolderCheck::Failed;
@@ -191,7 +227,12 @@ impl<'a> WatchedLock<'a> {
     ) -> impl Iterator<Item = Self> {
         report.watches.iter().filter_map(|(path, watches)| {
             let (directory, lock) = (catalog.directory(tree, path)?, catalog.locks.get(path)?);
-            Some(Self { directory, lock, watches, ephemerals: &catalog.ephemerals })
+            Some(Self {
+                directory,
+                lock,
+                watches,
+                ephemerals: &catalog.ephemerals,
+            })
         })
     }
 
@@ -202,14 +243,19 @@ impl<'a> WatchedLock<'a> {
     /// Whether a session owns a znode below the lock, or in the same directory as this one.
     pub(crate) fn has_znode_near(&self, session: SessionId, path: &ZnodePath) -> bool {
         let directory = path.parent();
-        let mut own = self.ephemerals.owned_by(session).take(MAX_SCANNED).map(|(_, own)| own);
+        let mut own = self
+            .ephemerals
+            .owned_by(session)
+            .take(MAX_SCANNED)
+            .map(|(_, own)| own);
         own.any(|own| own.parent() == directory || own.is_within(self.directory.path))
     }
 
     /// The reader and the writer of a stuck reader, if both are unchanged.
     pub(crate) fn current_members(&self, stuck: &StuckReader) -> Option<(Member, Member)> {
-        let member =
-            |(path, czxid): &(ZnodePath, Zxid)| self.member(path).filter(|member| member.czxid == *czxid);
+        let member = |(path, czxid): &(ZnodePath, Zxid)| {
+            self.member(path).filter(|member| member.czxid == *czxid)
+        };
         let writer = member(&stuck.writer).filter(|writer| writer.state == MemberState::Waiting)?;
         Some((member(&stuck.reader)?, writer))
     }
@@ -222,15 +268,23 @@ impl<'a> WatchedLock<'a> {
                 && member.waits_for.as_ref() == Some(&silent.predecessor)
         };
         let is_deleted = |path: &ZnodePath| self.directory.tree.get(path).is_none();
-        self.member(path).filter(|member| is_same(member) && silent.deleted.iter().all(is_deleted))
+        self.member(path)
+            .filter(|member| is_same(member) && silent.deleted.iter().all(is_deleted))
     }
 
     fn problems(&self, own_session: Option<SessionId>) -> WatchProblems {
         /// How long a client may take to set its watch.
         const WATCH_DELAY_MS: u64 = 500;
-        let DetectedLock { rule, recipe, counts, .. } = self.lock;
+        let DetectedLock {
+            rule,
+            recipe,
+            counts,
+            ..
+        } = self.lock;
         let holder_checks = self.check_holders();
-        let failed = holder_checks.iter().filter(|(_, check)| **check == HolderCheck::Failed);
+        let failed = holder_checks
+            .iter()
+            .filter(|(_, check)| **check == HolderCheck::Failed);
         let mut problems = WatchProblems {
             settled: counts
                 .waiting_since
@@ -247,7 +301,13 @@ impl<'a> WatchedLock<'a> {
         if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
             problems.silent_waiters = self.find_silent_waiters();
         }
-        if matches!(rule, HolderRule::ReadWrite { members: MemberKind::KazooLock, .. }) {
+        if matches!(
+            rule,
+            HolderRule::ReadWrite {
+                members: MemberKind::KazooLock,
+                ..
+            }
+        ) {
             problems.stuck_readers = self.find_stuck_readers();
         }
         problems
@@ -257,15 +317,24 @@ impl<'a> WatchedLock<'a> {
     fn has_unknown_owners(&self) -> bool {
         let holders = self.lock.rule.holders(&self.directory, MAX_SCANNED);
         let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
-        let is_unreadable =
-            |path: &ZnodePath| self.directory.tree.get(path).is_some_and(|znode| !znode.readable());
-        holders.iter().chain(&waiters).any(|member| member.session.is_none() && is_unreadable(&member.path))
+        let is_unreadable = |path: &ZnodePath| {
+            self.directory
+                .tree
+                .get(path)
+                .is_some_and(|znode| !znode.readable())
+        };
+        holders
+            .iter()
+            .chain(&waiters)
+            .any(|member| member.session.is_none() && is_unreadable(&member.path))
     }
 
     fn find_silent_waiters(&self) -> BTreeMap<ZnodePath, SilentWaiter> {
         let by_session = self.watches_by_session();
         let silent = |waiter: Member| {
-            let session = waiter.session.filter(|_| waiter.state == MemberState::Waiting)?;
+            let session = waiter
+                .session
+                .filter(|_| waiter.state == MemberState::Waiting)?;
             let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
             let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
             // It may have been about to set its watch when the servers were asked.
@@ -273,21 +342,37 @@ impl<'a> WatchedLock<'a> {
                 return None;
             }
             let all = by_session.get(&session).cloned().unwrap_or_default();
-            let watched: BTreeSet<ZnodePath> =
-                all.into_iter().filter(|path| *path != waiter.path && is_sibling(path)).collect();
+            let watched: BTreeSet<ZnodePath> = all
+                .into_iter()
+                .filter(|path| *path != waiter.path && is_sibling(path))
+                .collect();
             let is_deleted = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
             let deleted: BTreeSet<ZnodePath> = watched.iter().filter(is_deleted).cloned().collect();
             // A server that is behind still has the watch on a znode whose deletion it has not seen.
-            let siblings_changed = self.directory.tree.get(&waiter.path.parent()?)?.stat().pzxid;
+            let siblings_changed = self
+                .directory
+                .tree
+                .get(&waiter.path.parent()?)?
+                .stat()
+                .pzxid;
             if !deleted.is_empty() && !self.watches.covers(session, siblings_changed) {
                 return None;
             }
-            let is_later =
-                |path: &ZnodePath| self.member(path).is_some_and(|member| waiter.order(&member).is_lt());
+            let is_later = |path: &ZnodePath| {
+                self.member(path)
+                    .is_some_and(|member| waiter.order(&member).is_lt())
+            };
             // Any watch on an earlier znode wakes it, too, and it then checks its position again.
             let wakes = watched.contains(&predecessor)
-                || watched.iter().any(|path| !deleted.contains(path) && !is_later(path));
-            let silent = SilentWaiter { czxid: waiter.czxid, predecessor, watched, deleted };
+                || watched
+                    .iter()
+                    .any(|path| !deleted.contains(path) && !is_later(path));
+            let silent = SilentWaiter {
+                czxid: waiter.czxid,
+                predecessor,
+                watched,
+                deleted,
+            };
             (!wakes).then_some((waiter.path, silent))
         };
         let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
@@ -303,9 +388,18 @@ impl<'a> WatchedLock<'a> {
 
     fn check_holders(&self) -> BTreeMap<(ZnodePath, Zxid), HolderCheck> {
         let by_session = self.watches_by_session();
-        let check =
-            |holder: Member| ((holder.path.clone(), holder.czxid), self.follow_watches(holder, &by_session));
-        self.lock.rule.holders(&self.directory, MAX_SCANNED).into_iter().map(check).collect()
+        let check = |holder: Member| {
+            (
+                (holder.path.clone(), holder.czxid),
+                self.follow_watches(holder, &by_session),
+            )
+        };
+        self.lock
+            .rule
+            .holders(&self.directory, MAX_SCANNED)
+            .into_iter()
+            .map(check)
+            .collect()
     }
 
     /// A supposed holder fails if its watches lead, from contender to contender, to a waiter that watches nothing: the real holder. A
@@ -320,7 +414,9 @@ impl<'a> WatchedLock<'a> {
         let mut open = vec![holder];
 
         while let Some(member) = open.pop() {
-            let Some(session) = member.session.filter(|session| self.watches.reported.contains_key(session))
+            let Some(session) = member
+                .session
+                .filter(|session| self.watches.reported.contains_key(session))
             else {
                 check = HolderCheck::Unavailable;
                 continue;
@@ -347,30 +443,49 @@ impl<'a> WatchedLock<'a> {
     }
 
     fn find_stuck_readers(&self) -> BTreeSet<StuckReader> {
-        let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED).into_iter();
-        let stuck = waiters.filter(|waiter| waiter.mode == LockMode::Write).filter_map(|writer| {
-            let mut sessions = self.watches.by_path.get(&writer.path)?.iter();
-            let is_earlier_reader =
-                |member: &Member| member.mode == LockMode::Read && member.order(&writer).is_lt();
-            let reader = sessions.find_map(|session| self.only_member(*session).filter(is_earlier_reader))?;
-            Some(StuckReader { reader: (reader.path, reader.czxid), writer: (writer.path, writer.czxid) })
-        });
+        let waiters = self
+            .lock
+            .rule
+            .waiters(&self.directory, MAX_SCANNED)
+            .into_iter();
+        let stuck = waiters
+            .filter(|waiter| waiter.mode == LockMode::Write)
+            .filter_map(|writer| {
+                let mut sessions = self.watches.by_path.get(&writer.path)?.iter();
+                let is_earlier_reader = |member: &Member| {
+                    member.mode == LockMode::Read && member.order(&writer).is_lt()
+                };
+                let reader = sessions
+                    .find_map(|session| self.only_member(*session).filter(is_earlier_reader))?;
+                Some(StuckReader {
+                    reader: (reader.path, reader.czxid),
+                    writer: (writer.path, writer.czxid),
+                })
+            });
         stuck.collect()
     }
 
     fn find_phantoms(&self, own_session: Option<SessionId>) -> BTreeSet<(ZnodePath, SessionId)> {
-        let is_semaphore =
-            matches!(self.lock.rule, HolderRule::KazooSemaphore | HolderRule::CuratorSemaphore);
+        let is_semaphore = matches!(
+            self.lock.rule,
+            HolderRule::KazooSemaphore | HolderRule::CuratorSemaphore
+        );
         let is_queued = |path: &ZnodePath| {
             // The leases of a semaphore are watched for other reasons, too.
             let member = self.member(path);
             member.is_some_and(|member| !is_semaphore || member.state == MemberState::Waiting)
         };
-        let watched = self.watches.by_path.iter().filter(|(path, _)| is_queued(path));
-        let watched =
-            watched.flat_map(|(path, sessions)| sessions.iter().map(move |session| (path, *session)));
+        let watched = self
+            .watches
+            .by_path
+            .iter()
+            .filter(|(path, _)| is_queued(path));
+        let watched = watched
+            .flat_map(|(path, sessions)| sessions.iter().map(move |session| (path, *session)));
         watched
-            .filter(|(path, session)| Some(*session) != own_session && !self.has_znode_near(*session, path))
+            .filter(|(path, session)| {
+                Some(*session) != own_session && !self.has_znode_near(*session, path)
+            })
             .map(|(path, session)| (path.clone(), session))
             .collect()
     }

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AclEntry, RevisionId, SessionId, ZnodePath, Zxid};
 
-pub use items::{Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition};
+pub use items::{
+    Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
+};
 pub use plan::{Confirmation, ExcludedZnode, ExpectedZnode, Plan, PlanMessage, Step};
 pub use refusal::{Refusal, RefusalCode};
 pub use znodes::{Create, CreateMode, SetAcl, SetData};
@@ -122,7 +124,9 @@ impl Action {
             | Self::SetAcl(SetAcl { target, .. })
             | Self::GiveBack(GiveBack { target, .. })
             | Self::DeadLetter(DeadLetter { target, .. }) => Some(target),
-            Self::Evict(_) | Self::Put(_) | Self::Create(_) | Self::Restore(_) | Self::Batch(_) => None,
+            Self::Evict(_) | Self::Put(_) | Self::Create(_) | Self::Restore(_) | Self::Batch(_) => {
+                None
+            }
         }
     }
 
@@ -161,8 +165,12 @@ impl Action {
     /// Removes the password hashes from new ACLs.
     fn remove_password_hashes(&mut self) {
         match self {
-            Self::SetAcl(SetAcl { acl, .. }) => acl.iter_mut().for_each(AclEntry::remove_password_hash),
-            Self::Batch(Batch { actions }) => actions.iter_mut().for_each(Self::remove_password_hashes),
+            Self::SetAcl(SetAcl { acl, .. }) => {
+                acl.iter_mut().for_each(AclEntry::remove_password_hash)
+            }
+            Self::Batch(Batch { actions }) => {
+                actions.iter_mut().for_each(Self::remove_password_hashes)
+            }
             _ => {}
         }
     }
@@ -174,15 +182,26 @@ mod tests {
 
     #[test]
     fn action_json_matches_contract() {
-        let text =
-            r#"{"type":"release","path":"/locks/a/x-0000000001","czxid":"7","version":0,"session":"0x1"}"#;
+        let text = r#"{"type":"release","path":"/locks/a/x-0000000001","czxid":"7","version":0,"session":"0x1"}"#;
         let action: Action = serde_json::from_str(text).unwrap();
         assert_eq!(action.name(), "release");
-        assert_eq!(action.target().and_then(|target| target.session), Some(SessionId(1)));
+        assert_eq!(
+            action.target().and_then(|target| target.session),
+            Some(SessionId(1))
+        );
         let evict: Action = serde_json::from_str(r#"{"type":"evict","session":"0x1"}"#).unwrap();
-        assert_eq!(evict, Action::Evict(SessionTarget { session: SessionId(1) }));
-        assert_eq!((evict.target(), evict.path(), evict.name()), (None, None, "evict"));
-        let persistent = r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
+        assert_eq!(
+            evict,
+            Action::Evict(SessionTarget {
+                session: SessionId(1)
+            })
+        );
+        assert_eq!(
+            (evict.target(), evict.path(), evict.name()),
+            (None, None, "evict")
+        );
+        let persistent =
+            r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
         assert!(serde_json::from_str::<Action>(persistent).is_ok());
         for wrong in [
             r#"{"type":"explode","path":"/a","czxid":"7","version":0}"#,
@@ -197,7 +216,10 @@ mod tests {
 
     #[test]
     fn empty_expectation_is_never_confirmed() {
-        let confirm = |expected: &str| Confirmation { what: String::new(), expected: expected.to_owned() };
+        let confirm = |expected: &str| Confirmation {
+            what: String::new(),
+            expected: expected.to_owned(),
+        };
         assert!(!confirm("").accepts(""));
         assert!(confirm("ebb00147").accepts(" EBB00147 "));
         assert!(!confirm("ebb00147").accepts("ebb00148"));

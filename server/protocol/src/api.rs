@@ -5,15 +5,17 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::action::Confirmation;
-pub use crate::audit::{AuditAction, AuditEntry, AuditIdentity, AuditPage, AuditPhase, AuditSnapshot};
+pub use crate::audit::{
+    AuditAction, AuditEntry, AuditIdentity, AuditPage, AuditPhase, AuditSnapshot,
+};
 use crate::recipe::BuiltInRecipe;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::Session;
 use crate::view::SessionDetail;
 use crate::znode::ChildSort;
 use crate::{
-    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Plan, Queue,
-    RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Plan,
+    Queue, RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 /// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
@@ -80,7 +82,11 @@ pub struct ClusterBody {
 
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "{T}Page")
+)]
 pub struct Page<T> {
     /// The revision from which it was read.
     pub revision: RevisionId,
@@ -221,7 +227,11 @@ pub type PlanBody = PlanWithRequirements<Plan>;
 
 /// A plan with the requirements of the policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{P}WithRequirements"))]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "{P}WithRequirements")
+)]
 pub struct PlanWithRequirements<P> {
     #[serde(flatten)]
     pub plan: P,
@@ -234,7 +244,8 @@ pub struct PlanWithRequirements<P> {
 impl PlanBody {
     /// The confirmation that the user must type, if one is required.
     pub fn confirmation(&self) -> Option<&Confirmation> {
-        (self.plan.always_needs_confirmation() || self.requirements.typed).then_some(&self.plan.confirm)
+        (self.plan.always_needs_confirmation() || self.requirements.typed)
+            .then_some(&self.plan.confirm)
     }
 }
 
@@ -425,20 +436,28 @@ pub struct SignInSession {
 
 impl std::fmt::Debug for LoginRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("LoginRequest").field("user", &self.user).finish_non_exhaustive()
+        formatter
+            .debug_struct("LoginRequest")
+            .field("user", &self.user)
+            .finish_non_exhaustive()
     }
 }
 
 impl std::fmt::Debug for StepUpRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("StepUpRequest").finish_non_exhaustive()
+        formatter
+            .debug_struct("StepUpRequest")
+            .finish_non_exhaustive()
     }
 }
 
 impl LockBody {
     pub fn at(mut lock: Lock, now: Timestamp) -> Self {
         for members in [&mut lock.holders, &mut lock.waiters] {
-            *members = std::mem::take(members).into_iter().map(|member| member.with_age(now)).collect();
+            *members = std::mem::take(members)
+                .into_iter()
+                .map(|member| member.with_age(now))
+                .collect();
         }
         Self {
             because: None,
@@ -453,7 +472,11 @@ impl LockBody {
 
 impl QueueBody {
     pub fn at(queue: Queue, now: Timestamp) -> Self {
-        Self { oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)), queue, because: None }
+        Self {
+            oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)),
+            queue,
+            because: None,
+        }
     }
 }
 
@@ -461,7 +484,10 @@ impl ClientSessionBody {
     pub fn at(session: Session, now: Timestamp) -> Self {
         Self {
             session: session.session,
-            expires_in_ms: session.client_info.expires.map(|expires| now.millis_until(expires)),
+            expires_in_ms: session
+                .client_info
+                .expires
+                .map(|expires| now.millis_until(expires)),
             client_info: session.client_info,
             identity: session.identity,
             holds: session.holds,

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 /// The permissions of a user. Each role includes the previous one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -54,8 +56,14 @@ pub enum SignInError {
 }
 
 impl SignInError {
-    pub const ALL: [Self; 6] =
-        [Self::Unreachable, Self::Busy, Self::UnknownAttempt, Self::Refused, Self::NoRole, Self::Ended];
+    pub const ALL: [Self; 6] = [
+        Self::Unreachable,
+        Self::Busy,
+        Self::UnknownAttempt,
+        Self::Refused,
+        Self::NoRole,
+        Self::Ended,
+    ];
 
     /// Its name in the URL.
     pub fn name(self) -> &'static str {
@@ -111,7 +119,13 @@ mod tests {
         for role in Role::ALL {
             assert_eq!(serde_json::to_string(&role).unwrap(), format!("\"{role}\""));
         }
-        for mode in [AuthMode::None, AuthMode::Static, AuthMode::Proxy, AuthMode::Oidc, AuthMode::Token] {
+        for mode in [
+            AuthMode::None,
+            AuthMode::Static,
+            AuthMode::Proxy,
+            AuthMode::Oidc,
+            AuthMode::Token,
+        ] {
             assert_eq!(serde_json::to_string(&mode).unwrap(), format!("\"{mode}\""));
         }
     }

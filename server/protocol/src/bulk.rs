@@ -241,14 +241,23 @@ impl BulkAction {
     /// The action on one item. `None` for `restore`, which works on whole transactions.
     pub fn for_item(&self, target: Target) -> Option<Action> {
         Some(match self.clone() {
-            Self::Requeue { priority, not_before } => {
-                Action::Requeue(Requeue { priority, not_before, ..target.into() })
-            }
+            Self::Requeue {
+                priority,
+                not_before,
+            } => Action::Requeue(Requeue {
+                priority,
+                not_before,
+                ..target.into()
+            }),
             Self::GiveBack { to, force } => Action::GiveBack(GiveBack { target, to, force }),
             Self::DeadLetter {} => Action::DeadLetter(DeadLetter { target, to: None }),
             Self::Replay {} => Action::Replay(target),
             Self::Delete {} => Action::Delete(target),
-            Self::SetAcl { acl_version, acl } => Action::SetAcl(SetAcl { target, acl_version, acl }),
+            Self::SetAcl { acl_version, acl } => Action::SetAcl(SetAcl {
+                target,
+                acl_version,
+                acl,
+            }),
             Self::Restore {} => return None,
         })
     }
@@ -263,7 +272,10 @@ impl BulkAction {
 
 impl BulkProgress {
     pub fn is_finished(&self) -> bool {
-        matches!(self.state, BulkState::Stopped | BulkState::Broken | BulkState::Done)
+        matches!(
+            self.state,
+            BulkState::Stopped | BulkState::Broken | BulkState::Done
+        )
     }
 }
 
@@ -290,7 +302,10 @@ mod tests {
             r#"{"action":{"type":"delete"},"select":{"queue":"/q","targets":[]}}"#,
             r#"{"action":{"type":"delete"},"select":{}}"#,
         ] {
-            assert!(serde_json::from_str::<BulkRequest>(wrong).is_err(), "{wrong}");
+            assert!(
+                serde_json::from_str::<BulkRequest>(wrong).is_err(),
+                "{wrong}"
+            );
         }
     }
 }

@@ -73,7 +73,8 @@ pub struct Rollback {
 
 impl ClusterInfo {
     pub fn is_keeper(&self) -> bool {
-        self.fallback.is_some_and(|fallback| fallback.cause == FallbackCause::Keeper)
+        self.fallback
+            .is_some_and(|fallback| fallback.cause == FallbackCause::Keeper)
     }
 }
 

@@ -62,11 +62,17 @@ impl Envelope {
     /// `head` is the number of the frame's variant, and its first fields.
     fn postcard(head: &impl Serialize) -> Self {
         // Encoding numbers cannot fail.
-        Self { head: postcard::to_stdvec(head).unwrap_or_default(), tail: b"" }
+        Self {
+            head: postcard::to_stdvec(head).unwrap_or_default(),
+            tail: b"",
+        }
     }
 
     fn json(head: String) -> Self {
-        Self { head: head.into_bytes(), tail: b"}}" }
+        Self {
+            head: head.into_bytes(),
+            tail: b"}}",
+        }
     }
 }
 
@@ -118,14 +124,19 @@ impl Codec {
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
-                let (frame, rest) = postcard::take_from_bytes(bytes).map_err(DecodeError::Postcard)?;
+                let (frame, rest) =
+                    postcard::take_from_bytes(bytes).map_err(DecodeError::Postcard)?;
                 if rest.is_empty() {
                     Ok(frame)
                 } else {
-                    Err(DecodeError::Postcard(postcard::Error::DeserializeBadEncoding))
+                    Err(DecodeError::Postcard(
+                        postcard::Error::DeserializeBadEncoding,
+                    ))
                 }
             }
-            (Self::Json, Message::Text(text)) => serde_json::from_str(text).map_err(DecodeError::Json),
+            (Self::Json, Message::Text(text)) => {
+                serde_json::from_str(text).map_err(DecodeError::Json)
+            }
             _ => Err(DecodeError::Kind(self.subprotocol())),
         }
     }
@@ -136,14 +147,21 @@ impl Codec {
             Message::Text(text) => text.len(),
             Message::Binary(bytes) => bytes.len(),
         };
-        if length > Self::MAX_CLIENT_BYTES { Err(DecodeError::TooLong) } else { self.decode(message) }
+        if length > Self::MAX_CLIENT_BYTES {
+            Err(DecodeError::TooLong)
+        } else {
+            self.decode(message)
+        }
     }
 }
 
 /// The name of an enum variant in JSON.
 pub fn json_name(value: &impl Serialize) -> String {
     let name = serde_json::to_value(value).ok();
-    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
+    name.as_ref()
+        .and_then(|name| name.as_str())
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Reads a protobuf varint from the start of `data`.

@@ -92,9 +92,10 @@ impl Delta {
     /// The changes row by row, if both contents are of the same kind.
     fn rows_between(before: &Content, after: &Content) -> Option<Self> {
         match (before, after) {
-            (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => {
-                Some(Self::Locks { total: b.total, rows: RowChanges::between(&a.rows, &b.rows) })
-            }
+            (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => Some(Self::Locks {
+                total: b.total,
+                rows: RowChanges::between(&a.rows, &b.rows),
+            }),
             (Content::Lock(a), Content::Lock(b)) => Some(Self::Lock {
                 lock: a.lock.as_ref().and(b.lock.clone())?,
                 holders: RowChanges::between(&a.holders, &b.holders),
@@ -103,9 +104,10 @@ impl Delta {
                 remedies: RowChanges::between(&a.remedies, &b.remedies),
                 cures: b.cures.clone(),
             }),
-            (Content::Queues(a), Content::Queues(b)) if a.sort == b.sort => {
-                Some(Self::Queues { total: b.total, rows: RowChanges::between(&a.rows, &b.rows) })
-            }
+            (Content::Queues(a), Content::Queues(b)) if a.sort == b.sort => Some(Self::Queues {
+                total: b.total,
+                rows: RowChanges::between(&a.rows, &b.rows),
+            }),
             (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
                 queue: a.queue.as_ref().and(b.queue.clone())?,
                 items: RowChanges::between(&a.items, &b.items),
@@ -116,11 +118,18 @@ impl Delta {
                 rows: RowChanges::between(&a.rows, &b.rows),
                 sources: b.sources.clone(),
             }),
-            (Content::Children(a), Content::Children(b)) if a.sort == b.sort => Some(Self::Children {
-                list: ChildList { rows: Vec::new(), ..*b },
-                rows: RowChanges::between(&a.rows, &b.rows),
-            }),
-            (Content::Journal(a), Content::Journal(b)) if a.limit == b.limit => journal_between(a, b),
+            (Content::Children(a), Content::Children(b)) if a.sort == b.sort => {
+                Some(Self::Children {
+                    list: ChildList {
+                        rows: Vec::new(),
+                        ..*b
+                    },
+                    rows: RowChanges::between(&a.rows, &b.rows),
+                })
+            }
+            (Content::Journal(a), Content::Journal(b)) if a.limit == b.limit => {
+                journal_between(a, b)
+            }
             _ => None,
         }
     }
@@ -136,7 +145,17 @@ impl Content {
                 list.total = total;
                 rows.apply(&mut list.rows, |a, b| a.order(b, sort));
             }
-            (Self::Lock(detail), Delta::Lock { lock, holders, waiters, because, remedies, cures }) => {
+            (
+                Self::Lock(detail),
+                Delta::Lock {
+                    lock,
+                    holders,
+                    waiters,
+                    because,
+                    remedies,
+                    cures,
+                },
+            ) => {
                 (detail.lock, detail.because, detail.cures) = (Some(lock), because, cures);
                 remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
@@ -147,19 +166,43 @@ impl Content {
                 list.total = total;
                 rows.apply(&mut list.rows, |a, b| a.order(b, sort));
             }
-            (Self::Queue(detail), Delta::Queue { queue, items, because }) => {
+            (
+                Self::Queue(detail),
+                Delta::Queue {
+                    queue,
+                    items,
+                    because,
+                },
+            ) => {
                 (detail.queue, detail.because) = (Some(queue), because);
                 items.apply(&mut detail.items, Item::order);
             }
-            (Self::Sessions(list), Delta::Sessions { total, rows, sources }) => {
+            (
+                Self::Sessions(list),
+                Delta::Sessions {
+                    total,
+                    rows,
+                    sources,
+                },
+            ) => {
                 (list.total, list.sources) = (total, sources);
                 rows.apply(&mut list.rows, Session::order);
             }
             (Self::Children(list), Delta::Children { list: head, rows }) => {
-                *list = ChildList { rows: std::mem::take(&mut list.rows), ..head };
+                *list = ChildList {
+                    rows: std::mem::take(&mut list.rows),
+                    ..head
+                };
                 rows.apply(&mut list.rows, |a, b| a.order(b, head.sort));
             }
-            (Self::Journal(journal), Delta::Journal { dropped, newest, append }) => {
+            (
+                Self::Journal(journal),
+                Delta::Journal {
+                    dropped,
+                    newest,
+                    append,
+                },
+            ) => {
                 (journal.dropped, journal.newest) = (dropped, newest);
                 journal.events.extend(append);
                 let surplus = journal.events.len().saturating_sub(journal.limit as usize);
@@ -197,7 +240,11 @@ impl<T: Row> RowChanges<T> {
         let is_removed = |row: &&T| !kept.contains(&row.key());
         let differs = |row: &&T| old.get(&row.key()) != Some(row);
         Self {
-            remove: before.iter().filter(is_removed).map(|row| row.key().into_owned()).collect(),
+            remove: before
+                .iter()
+                .filter(is_removed)
+                .map(|row| row.key().into_owned())
+                .collect(),
             upsert: after.iter().filter(differs).cloned().collect(),
         }
     }
@@ -211,7 +258,8 @@ impl<T: Row> RowChanges<T> {
             return;
         }
         let removed = self.remove.iter().map(|key| Cow::from(key.as_str()));
-        let replaced: HashSet<Cow<'_, str>> = removed.chain(self.upsert.iter().map(Row::key)).collect();
+        let replaced: HashSet<Cow<'_, str>> =
+            removed.chain(self.upsert.iter().map(Row::key)).collect();
         rows.retain(|row| !replaced.contains(&row.key()));
         drop(replaced);
         *rows = merge_sorted(std::mem::take(rows), self.upsert, order);

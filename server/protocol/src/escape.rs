@@ -19,7 +19,10 @@ pub fn is_invisible(c: char) -> bool {
         | '\u{8e2}'
         | '\u{180b}'..='\u{180f}' => true,
         // No width, or another direction.
-        '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}' => true,
+        '\u{200b}'..='\u{200f}'
+        | '\u{2028}'..='\u{202e}'
+        | '\u{2060}'..='\u{206f}'
+        | '\u{feff}' => true,
         // Braille that is blank, variation selectors, annotations, tags, musical beams, parts of shorthand and hieroglyphs.
         '\u{2800}' | '\u{110bd}' | '\u{110cd}' | '\u{13430}'..='\u{1345f}' => true,
         '\u{fe00}'..='\u{fe0f}' | '\u{fff0}'..='\u{fffb}' | '\u{1bca0}'..='\u{1bca3}' => true,
@@ -47,13 +50,20 @@ mod tests {
 
     #[test]
     fn invisible_characters_are_escaped() {
-        assert_eq!(escape_invisible("a\u{202e}b\u{1b}c\n"), "a\\u{202e}b\\u{1b}c\n");
+        assert_eq!(
+            escape_invisible("a\u{202e}b\u{1b}c\n"),
+            "a\\u{202e}b\\u{1b}c\n"
+        );
         assert_eq!(escape_invisible("pay\u{200b}ments"), "pay\\u{200b}ments");
         assert_eq!(
             escape_invisible("b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"),
             "b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"
         );
         let twice = escape_invisible(&escape_invisible("a\u{feff}\u{7f}"));
-        assert_eq!(twice, escape_invisible("a\u{feff}\u{7f}"), "escaping is idempotent");
+        assert_eq!(
+            twice,
+            escape_invisible("a\u{feff}\u{7f}"),
+            "escaping is idempotent"
+        );
     }
 }

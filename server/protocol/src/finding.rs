@@ -49,7 +49,13 @@ impl Finding {
         sentence: String,
         members: Vec<ZnodePath>,
     ) -> Self {
-        Self { code: code.to_owned(), severity, sentence, about, members }
+        Self {
+            code: code.to_owned(),
+            severity,
+            sentence,
+            about,
+            members,
+        }
     }
 }
 
@@ -67,7 +73,9 @@ impl fmt::Display for FindingSubject {
     /// The path, or the sessions.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => fmt::Display::fmt(path, f),
+            Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => {
+                fmt::Display::fmt(path, f)
+            }
             Self::Sessions(sessions) => {
                 let sessions: Vec<String> = sessions.iter().map(ToString::to_string).collect();
                 f.write_str(&sessions.join(", "))

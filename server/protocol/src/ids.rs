@@ -19,7 +19,9 @@ pub struct Timestamp(pub i64);
 
 /// The number of a revision of a cluster's mirror. It grows with each published change, and starts again with the server's
 /// process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct RevisionId(pub u64);
@@ -105,7 +107,9 @@ impl std::str::FromStr for SessionId {
         if digits.is_empty() || digits.len() > 16 || digits.starts_with('+') {
             return Err(ParseIdError::SessionId);
         }
-        u64::from_str_radix(digits, 16).map(|id| Self(id as i64)).map_err(|_| ParseIdError::SessionId)
+        u64::from_str_radix(digits, 16)
+            .map(|id| Self(id as i64))
+            .map_err(|_| ParseIdError::SessionId)
     }
 }
 
@@ -113,12 +117,19 @@ impl std::str::FromStr for Timestamp {
     type Err = ParseIdError;
 
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
-        if let Some(millis) = text.strip_suffix("ms").and_then(|digits| digits.parse().ok()) {
+        if let Some(millis) = text
+            .strip_suffix("ms")
+            .and_then(|digits| digits.parse().ok())
+        {
             return Ok(Self(millis));
         }
         let time = humantime::parse_rfc3339(text).map_err(|_| ParseIdError::Timestamp)?;
-        let since = time.duration_since(UNIX_EPOCH).map_err(|_| ParseIdError::Timestamp)?;
-        i64::try_from(since.as_millis()).map(Self).map_err(|_| ParseIdError::Timestamp)
+        let since = time
+            .duration_since(UNIX_EPOCH)
+            .map_err(|_| ParseIdError::Timestamp)?;
+        i64::try_from(since.as_millis())
+            .map(Self)
+            .map_err(|_| ParseIdError::Timestamp)
     }
 }
 
@@ -138,7 +149,9 @@ macro_rules! text_or_number {
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 if deserializer.is_human_readable() {
-                    String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+                    String::deserialize(deserializer)?
+                        .parse()
+                        .map_err(serde::de::Error::custom)
                 } else {
                     i64::deserialize(deserializer).map(Self)
                 }
@@ -157,13 +170,22 @@ mod tests {
 
     #[test]
     fn ids_and_times_have_documented_json() {
-        assert_eq!(serde_json::to_string(&Zxid(5_000_000_000)).unwrap(), r#""5000000000""#);
+        assert_eq!(
+            serde_json::to_string(&Zxid(5_000_000_000)).unwrap(),
+            r#""5000000000""#
+        );
         assert_eq!(
             serde_json::to_string(&SessionId(0x0100_0009_7ebb_0147)).unwrap(),
             r#""0x010000097ebb0147""#
         );
-        assert_eq!(serde_json::to_string(&SessionId(-1)).unwrap(), r#""0xffffffffffffffff""#);
-        assert_eq!(serde_json::to_string(&Timestamp(1_500)).unwrap(), r#""1970-01-01T00:00:01.500Z""#);
+        assert_eq!(
+            serde_json::to_string(&SessionId(-1)).unwrap(),
+            r#""0xffffffffffffffff""#
+        );
+        assert_eq!(
+            serde_json::to_string(&Timestamp(1_500)).unwrap(),
+            r#""1970-01-01T00:00:01.500Z""#
+        );
         assert_eq!(SessionId(-1).last8(), "ffffffff");
         assert_eq!(format!("{:#}", Timestamp(1_500)), "1970-01-01 00:00:01 UTC");
     }
@@ -172,11 +194,21 @@ mod tests {
     fn ids_and_times_survive_json_and_postcard() {
         for number in [0, 1, 1_795_472_389_081, -5, i64::MAX, i64::MIN] {
             let text = serde_json::to_string(&Timestamp(number)).unwrap();
-            assert_eq!(serde_json::from_str::<Timestamp>(&text).unwrap(), Timestamp(number), "{text}");
+            assert_eq!(
+                serde_json::from_str::<Timestamp>(&text).unwrap(),
+                Timestamp(number),
+                "{text}"
+            );
             let text = serde_json::to_string(&SessionId(number)).unwrap();
-            assert_eq!(serde_json::from_str::<SessionId>(&text).unwrap(), SessionId(number));
+            assert_eq!(
+                serde_json::from_str::<SessionId>(&text).unwrap(),
+                SessionId(number)
+            );
             let bytes = postcard::to_stdvec(&Timestamp(number)).unwrap();
-            assert_eq!(postcard::from_bytes::<Timestamp>(&bytes).unwrap(), Timestamp(number));
+            assert_eq!(
+                postcard::from_bytes::<Timestamp>(&bytes).unwrap(),
+                Timestamp(number)
+            );
         }
         for text in ["", "0x", "12", "0x+1", "0x11112222333344445"] {
             assert!(text.parse::<SessionId>().is_err(), "{text}");

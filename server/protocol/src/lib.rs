@@ -33,7 +33,9 @@ pub mod znode;
 
 pub use action::{Action, Outcome, Plan, PlanMessage, Refusal, RefusalCode, Step, Target};
 pub use auth::{AuthMode, Role};
-pub use cluster::{ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause, Rollback};
+pub use cluster::{
+    ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause, Rollback,
+};
 pub use delta::Delta;
 pub use event::{Event, EventKind};
 pub use finding::{Finding, FindingCount, FindingSubject, Severity};

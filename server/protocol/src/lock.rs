@@ -45,7 +45,9 @@ pub struct Lock {
     pub findings: Vec<Finding>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockKind {
@@ -67,7 +69,9 @@ pub enum LockKind {
 }
 
 /// The confidence that a directory belongs to a recipe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Confidence {
@@ -113,13 +117,28 @@ pub struct Member {
 }
 
 impl From<&Member> for Target {
-    fn from(Member { path, czxid, version, session, .. }: &Member) -> Self {
-        Self { path: path.clone(), czxid: *czxid, version: *version, session: *session }
+    fn from(
+        Member {
+            path,
+            czxid,
+            version,
+            session,
+            ..
+        }: &Member,
+    ) -> Self {
+        Self {
+            path: path.clone(),
+            czxid: *czxid,
+            version: *version,
+            session: *session,
+        }
     }
 }
 
 /// How a contender holds a lock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
@@ -138,7 +157,9 @@ pub enum LockMode {
 }
 
 /// Whether a contender holds or waits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
@@ -215,14 +236,20 @@ impl Member {
     /// Adds its age at a time, for an HTTP answer.
     #[must_use]
     pub fn with_age(self, now: Timestamp) -> Self {
-        Self { age_ms: Some(self.created.millis_until(now)), ..self }
+        Self {
+            age_ms: Some(self.created.millis_until(now)),
+            ..self
+        }
     }
 
     /// The order of contenders: pending leases first, which have numbers of their own. Then by sequence number, a writer before a
     /// reader with the same number, or else by creation.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
-            (member.state != MemberState::Pending, member.sequence.map_or(member.czxid.0, i64::from))
+            (
+                member.state != MemberState::Pending,
+                member.sequence.map_or(member.czxid.0, i64::from),
+            )
         };
         (key(self), self.mode, &self.name).cmp(&(key(other), other.mode, &other.name))
     }

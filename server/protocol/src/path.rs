@@ -105,7 +105,10 @@ impl ZnodePath {
     /// Whether this is `ancestor` or below it.
     pub fn is_within(&self, ancestor: &Self) -> bool {
         ancestor.is_root()
-            || self.0.strip_prefix(&*ancestor.0).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            || self
+                .0
+                .strip_prefix(&*ancestor.0)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 }
 
@@ -178,7 +181,10 @@ mod tests {
         for (text, error) in cases {
             assert_eq!(ZnodePath::parse(text), Err(error), "{text:?}");
         }
-        assert_eq!(ZnodePath::parse(&"/a".repeat(40_000)), Err(PathError::TooLong));
+        assert_eq!(
+            ZnodePath::parse(&"/a".repeat(40_000)),
+            Err(PathError::TooLong)
+        );
     }
 
     #[test]
@@ -187,7 +193,10 @@ mod tests {
         assert_eq!(path.name(), "billing");
         assert_eq!(path.parent().unwrap().as_str(), "/app/locks");
         assert_eq!(path.depth(), 3);
-        assert_eq!(ZnodePath::parse("/app").unwrap().parent(), Some(ZnodePath::root()));
+        assert_eq!(
+            ZnodePath::parse("/app").unwrap().parent(),
+            Some(ZnodePath::root())
+        );
         assert_eq!(ZnodePath::root().parent(), None);
         assert_eq!(ZnodePath::root().child("app").unwrap().as_str(), "/app");
         assert!(path.is_within(&ZnodePath::parse("/app/locks").unwrap()));

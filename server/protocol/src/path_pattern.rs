@@ -29,7 +29,9 @@ pub struct PatternProgress(u128);
 pub enum PathPatternError {
     #[error("{0}; write a path from the root, for example `/app/locks/*`")]
     Path(#[from] PathError),
-    #[error("`**` stands for whole segments; write it alone between slashes, or write a single `*`")]
+    #[error(
+        "`**` stands for whole segments; write it alone between slashes, or write a single `*`"
+    )]
     Stars,
     #[error("a pattern has at most {} segments", PathPattern::MAX_SEGMENTS)]
     TooLong,
@@ -46,7 +48,10 @@ impl PathPattern {
             text if text.contains("**") => Err(PathPatternError::Stars),
             text => Ok(Segment::One(text.to_owned())),
         };
-        let segments = text.segments().map(segment).collect::<Result<Vec<_>, _>>()?;
+        let segments = text
+            .segments()
+            .map(segment)
+            .collect::<Result<Vec<_>, _>>()?;
         if segments.len() > Self::MAX_SEGMENTS {
             return Err(PathPatternError::TooLong);
         }
@@ -61,12 +66,17 @@ impl PathPattern {
     }
 
     pub fn matches(&self, path: &ZnodePath) -> bool {
-        self.accepts(path.segments().fold(self.start(), |progress, name| self.step(progress, name)))
+        self.accepts(
+            path.segments()
+                .fold(self.start(), |progress, name| self.step(progress, name)),
+        )
     }
 
     /// Whether a path matches or belongs to the dead letters of a path that does: `/a/q/*` covers `/a/q-dead-letter/x`.
     pub fn covers(&self, path: &ZnodePath) -> bool {
-        self.accepts(path.segments().fold(self.start(), |progress, name| self.covering_step(progress, name)))
+        self.accepts(path.segments().fold(self.start(), |progress, name| {
+            self.covering_step(progress, name)
+        }))
     }
 
     /// Whether the pattern covers the path or one of its ancestors.
@@ -96,7 +106,9 @@ impl PathPattern {
                 name.strip_suffix(DeadLetterOrigin::DIRECTORY_SUFFIX)
             })
         };
-        self.step_if(progress, |glob| queues().any(|name| glob_matches(glob, name)))
+        self.step_if(progress, |glob| {
+            queues().any(|name| glob_matches(glob, name))
+        })
     }
 
     /// Whether the segments so far match the whole pattern.
@@ -106,37 +118,60 @@ impl PathPattern {
 
     /// The number of bytes that are not stars. A larger number means a more specific pattern.
     pub fn literal_length(&self) -> usize {
-        self.text.segments().map(|segment| segment.replace('*', "").len()).sum()
+        self.text
+            .segments()
+            .map(|segment| segment.replace('*', "").len())
+            .sum()
     }
 
     /// The path before the first segment with a star. All paths that match are at or below it.
     pub fn literal_prefix(&self) -> ZnodePath {
-        let literal = self.text.segments().take_while(|segment| !segment.contains('*'));
-        literal.fold(ZnodePath::root(), |path, name| path.child(name).unwrap_or(path))
+        let literal = self
+            .text
+            .segments()
+            .take_while(|segment| !segment.contains('*'));
+        literal.fold(ZnodePath::root(), |path, name| {
+            path.child(name).unwrap_or(path)
+        })
     }
 
-    fn step_if(&self, progress: PatternProgress, matches: impl Fn(&str) -> bool) -> PatternProgress {
+    fn step_if(
+        &self,
+        progress: PatternProgress,
+        matches: impl Fn(&str) -> bool,
+    ) -> PatternProgress {
         if progress.is_dead_end() {
             return progress;
         }
-        let next = self.segments.iter().enumerate().fold(0, |next, (at, segment)| {
-            let here = progress.0 & (1 << at);
-            match segment {
-                _ if here == 0 => next,
-                Segment::Any => next | here,
-                Segment::One(glob) if matches(glob) => next | here << 1,
-                Segment::One(_) => next,
-            }
-        });
+        let next = self
+            .segments
+            .iter()
+            .enumerate()
+            .fold(0, |next, (at, segment)| {
+                let here = progress.0 & (1 << at);
+                match segment {
+                    _ if here == 0 => next,
+                    Segment::Any => next | here,
+                    Segment::One(glob) if matches(glob) => next | here << 1,
+                    Segment::One(_) => next,
+                }
+            });
         self.skip_any(next)
     }
 
     /// `**` also stands for no segment.
     fn skip_any(&self, positions: u128) -> PatternProgress {
-        PatternProgress(self.segments.iter().enumerate().fold(positions, |positions, (at, segment)| {
-            let here = positions & (1 << at);
-            if *segment == Segment::Any { positions | here << 1 } else { positions }
-        }))
+        PatternProgress(self.segments.iter().enumerate().fold(
+            positions,
+            |positions, (at, segment)| {
+                let here = positions & (1 << at);
+                if *segment == Segment::Any {
+                    positions | here << 1
+                } else {
+                    positions
+                }
+            },
+        ))
     }
 }
 
@@ -155,8 +190,12 @@ impl fmt::Display for PathPattern {
 
 /// Whether a name matches a pattern in which `*` stands for any text.
 pub fn glob_matches(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let Some(mut name) = name.strip_prefix(first) else { return false };
+    let Some((first, rest)) = pattern.split_once('*') else {
+        return pattern == name;
+    };
+    let Some(mut name) = name.strip_prefix(first) else {
+        return false;
+    };
     let mut parts = rest.split('*');
     let last = parts.next_back().unwrap_or_default();
     // The first occurrence of a part leaves the most room for the next ones, so there is no need to backtrack.
@@ -181,22 +220,46 @@ mod tests {
     fn stars_match_within_and_across_segments() {
         for (pattern, matching, other) in [
             ("/", &["/"][..], &["/a"][..]),
-            ("/app/locks", &["/app/locks"], &["/app/locks/a", "/app", "/app/lock", "/App/locks"]),
+            (
+                "/app/locks",
+                &["/app/locks"],
+                &["/app/locks/a", "/app", "/app/lock", "/App/locks"],
+            ),
             ("/app/*", &["/app/a"], &["/app", "/app/a/b"]),
-            ("/app/lock-*", &["/app/lock-", "/app/lock-a"], &["/app/lock"]),
+            (
+                "/app/lock-*",
+                &["/app/lock-", "/app/lock-a"],
+                &["/app/lock"],
+            ),
             ("/app/lock-*-x", &["/app/lock-a-x"], &["/app/lock-x"]),
             ("/app/*a*b*", &["/app/xaxbx"], &["/app/xbxax"]),
             ("/app/aba*aba", &["/app/abaaba"], &["/app/ababa"]),
             ("/ab*b", &["/abb"], &["/ab"]),
-            ("/jobs/*/item-*", &["/jobs/mail/item-7"], &["/jobs/mail/other"]),
-            ("/**/item-*7", &["/jobs/mail/item-17"], &["/jobs/mail/item-18"]),
+            (
+                "/jobs/*/item-*",
+                &["/jobs/mail/item-7"],
+                &["/jobs/mail/other"],
+            ),
+            (
+                "/**/item-*7",
+                &["/jobs/mail/item-17"],
+                &["/jobs/mail/item-18"],
+            ),
             ("/é*", &["/éa"], &["/e"]),
             ("/**", &["/", "/anything/at/all"], &[]),
             ("/app/**", &["/app", "/app/a/b/c"], &["/apps/a"]),
-            ("/**/locks/*", &["/locks/a", "/a/b/locks/c"], &["/a/b/locks"]),
+            (
+                "/**/locks/*",
+                &["/locks/a", "/a/b/locks/c"],
+                &["/a/b/locks"],
+            ),
             ("/**/locks/**/x", &["/a/locks/b/locks/x"], &["/a/locks/b/y"]),
             ("/**/secret/**", &["/x/y/secret/z"], &["/x/y/secrets/z"]),
-            ("/a/*-lock/**/x", &["/a/my-lock/x", "/a/my-lock/1/2/x"], &["/a/my-lock/1/2/y"]),
+            (
+                "/a/*-lock/**/x",
+                &["/a/my-lock/x", "/a/my-lock/1/2/x"],
+                &["/a/my-lock/1/2/y"],
+            ),
         ] {
             let parsed = PathPattern::parse(pattern).unwrap();
             for (paths, expected) in [(matching, true), (other, false)] {
@@ -244,10 +307,17 @@ mod tests {
     #[test]
     fn invalid_patterns_are_rejected() {
         for wrong in ["", "app", "/app/", "/a//b", "/a/../b", "/./b"] {
-            assert!(matches!(PathPattern::parse(wrong), Err(PathPatternError::Path(_))), "{wrong}");
+            assert!(
+                matches!(PathPattern::parse(wrong), Err(PathPatternError::Path(_))),
+                "{wrong}"
+            );
         }
         for wrong in ["/app/a**", "/app/***", "/a**/b"] {
-            assert_eq!(PathPattern::parse(wrong), Err(PathPatternError::Stars), "{wrong}");
+            assert_eq!(
+                PathPattern::parse(wrong),
+                Err(PathPatternError::Stars),
+                "{wrong}"
+            );
         }
         assert!(PathPattern::parse(&"/**".repeat(PathPattern::MAX_SEGMENTS)).is_ok());
         let long = "/a".repeat(PathPattern::MAX_SEGMENTS + 1);
@@ -258,7 +328,10 @@ mod tests {
     fn literal_parts_are_measured() {
         let literal = |pattern: &str| {
             let pattern = PathPattern::parse(pattern).unwrap();
-            (pattern.literal_length(), pattern.literal_prefix().to_string())
+            (
+                pattern.literal_length(),
+                pattern.literal_prefix().to_string(),
+            )
         };
         assert_eq!(literal("/jobs/ma*/x"), (7, "/jobs".to_owned()));
         assert_eq!(literal("/**"), (0, "/".to_owned()));

@@ -4,7 +4,9 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid};
+use crate::{
+    Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid,
+};
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -37,7 +39,9 @@ pub struct Queue {
 }
 
 /// The order in which consumers take items.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueKind {
@@ -95,8 +99,20 @@ pub struct Item {
 }
 
 impl From<&Item> for Target {
-    fn from(Item { path, czxid, version, .. }: &Item) -> Self {
-        Self { path: path.clone(), czxid: *czxid, version: *version, session: None }
+    fn from(
+        Item {
+            path,
+            czxid,
+            version,
+            ..
+        }: &Item,
+    ) -> Self {
+        Self {
+            path: path.clone(),
+            czxid: *czxid,
+            version: *version,
+            session: None,
+        }
     }
 }
 
@@ -154,8 +170,10 @@ impl Item {
     /// The data of an item of a Curator queue without its framing, or of the first item if several share the znode. `None` for
     /// other data.
     pub fn without_curator_frame(data: &[u8]) -> Option<&[u8]> {
-        let (length, rest) =
-            data.strip_prefix(&Self::CURATOR_FRAME)?.strip_prefix(&[1])?.split_first_chunk::<4>()?;
+        let (length, rest) = data
+            .strip_prefix(&Self::CURATOR_FRAME)?
+            .strip_prefix(&[1])?
+            .split_first_chunk::<4>()?;
         let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
         Some(&rest[..rest.len().min(length)])
     }
@@ -163,7 +181,10 @@ impl Item {
     /// Adds its age at a time, for an HTTP answer.
     #[must_use]
     pub fn with_age(self, now: Timestamp) -> Self {
-        Self { age_ms: Some(self.created.millis_until(now)), ..self }
+        Self {
+            age_ms: Some(self.created.millis_until(now)),
+            ..self
+        }
     }
 
     /// The order in which consumers take items.

@@ -69,6 +69,10 @@ impl Remedy {
     }
 
     pub fn refused(kind: RemedyKind, why: impl Into<String>, code: RefusalCode) -> Self {
-        Self { offered: false, code: Some(code), ..Self::offered(kind, why, None) }
+        Self {
+            offered: false,
+            code: Some(code),
+            ..Self::offered(kind, why, None)
+        }
     }
 }

@@ -45,7 +45,12 @@ impl Replica {
     ) -> (SubscriptionId, ClientFrame) {
         self.next += 1;
         let id = SubscriptionId(self.next);
-        let subscription = Subscription { cluster: cluster.to_owned(), view, at, current: None };
+        let subscription = Subscription {
+            cluster: cluster.to_owned(),
+            view,
+            at,
+            current: None,
+        };
         let frame = subscription.subscribe_frame(id);
         self.subscriptions.insert(id, subscription);
         (id, frame)
@@ -58,34 +63,56 @@ impl Replica {
 
     /// The frames to send on a new connection. The old contents stay until the new ones arrive.
     pub fn subscribe_frames(&self) -> Vec<ClientFrame> {
-        self.subscriptions.iter().map(|(id, subscription)| subscription.subscribe_frame(*id)).collect()
+        self.subscriptions
+            .iter()
+            .map(|(id, subscription)| subscription.subscribe_frame(*id))
+            .collect()
     }
 
     /// The content of a subscription. `None` before its first frame.
     pub fn content(&self, id: SubscriptionId) -> Option<&Content> {
-        self.subscriptions.get(&id)?.current.as_ref().map(|(_, content)| content)
+        self.subscriptions
+            .get(&id)?
+            .current
+            .as_ref()
+            .map(|(_, content)| content)
     }
 
     /// The cluster and the view of a subscription.
     pub fn view(&self, id: SubscriptionId) -> Option<(&str, &View)> {
-        self.subscriptions.get(&id).map(|subscription| (subscription.cluster.as_str(), &subscription.view))
+        self.subscriptions
+            .get(&id)
+            .map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
     /// The revision of a subscription. `None` before its first frame.
     pub fn revision(&self, id: SubscriptionId) -> Option<RevisionId> {
-        self.subscriptions.get(&id)?.current.as_ref().map(|(revision, _)| *revision)
+        self.subscriptions
+            .get(&id)?
+            .current
+            .as_ref()
+            .map(|(revision, _)| *revision)
     }
 
     pub fn receive(&mut self, frame: ServerFrame) -> FrameOutcome {
         match frame {
-            ServerFrame::Snapshot { id, revision, content } => match self.subscriptions.get_mut(&id) {
+            ServerFrame::Snapshot {
+                id,
+                revision,
+                content,
+            } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => {
                     subscription.current = Some((revision, content));
                     FrameOutcome::Changed(id)
                 }
                 None => FrameOutcome::Ignored,
             },
-            ServerFrame::Delta { id, from, to, delta } => match self.subscriptions.get_mut(&id) {
+            ServerFrame::Delta {
+                id,
+                from,
+                to,
+                delta,
+            } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => subscription.apply(id, from, to, delta),
                 None => FrameOutcome::Ignored,
             },
@@ -96,7 +123,12 @@ impl Replica {
 
 impl Subscription {
     fn subscribe_frame(&self, id: SubscriptionId) -> ClientFrame {
-        ClientFrame::Subscribe { id, cluster: self.cluster.clone(), view: self.view.clone(), at: self.at }
+        ClientFrame::Subscribe {
+            id,
+            cluster: self.cluster.clone(),
+            view: self.view.clone(),
+            at: self.at,
+        }
     }
 
     fn apply(
@@ -126,32 +158,67 @@ mod tests {
     use crate::{Delta, lock::LockSort};
 
     fn list(total: u32) -> Content {
-        Content::Locks(LockList { sort: LockSort::Path, total, rows: Vec::new() })
+        Content::Locks(LockList {
+            sort: LockSort::Path,
+            total,
+            rows: Vec::new(),
+        })
     }
 
     fn delta(total: u32) -> Delta {
-        Delta::Locks { total, rows: RowChanges { remove: Vec::new(), upsert: Vec::new() } }
+        Delta::Locks {
+            total,
+            rows: RowChanges {
+                remove: Vec::new(),
+                upsert: Vec::new(),
+            },
+        }
     }
 
     #[test]
     fn missed_delta_resubscribes() {
         let mut replica = Replica::default();
-        let view = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
+        let view = View::Locks {
+            query: String::new(),
+            sort: LockSort::Path,
+            limit: 10,
+        };
         let (id, subscribe) = replica.subscribe("demo", view, None);
         let at = RevisionId;
         assert_eq!(
-            replica.receive(ServerFrame::Snapshot { id, revision: at(4), content: list(1) }),
+            replica.receive(ServerFrame::Snapshot {
+                id,
+                revision: at(4),
+                content: list(1)
+            }),
             FrameOutcome::Changed(id)
         );
-        let next = ServerFrame::Delta { id, from: at(4), to: at(9), delta: delta(2) };
+        let next = ServerFrame::Delta {
+            id,
+            from: at(4),
+            to: at(9),
+            delta: delta(2),
+        };
         assert_eq!(replica.receive(next), FrameOutcome::Changed(id));
         assert_eq!(replica.content(id), Some(&list(2)));
-        let after_a_gap = ServerFrame::Delta { id, from: at(10), to: at(11), delta: delta(3) };
-        assert_eq!(replica.receive(after_a_gap), FrameOutcome::Resubscribe(subscribe.clone()));
+        let after_a_gap = ServerFrame::Delta {
+            id,
+            from: at(10),
+            to: at(11),
+            delta: delta(3),
+        };
+        assert_eq!(
+            replica.receive(after_a_gap),
+            FrameOutcome::Resubscribe(subscribe.clone())
+        );
         assert_eq!(replica.content(id), None);
         assert_eq!(replica.subscribe_frames(), vec![subscribe]);
         replica.unsubscribe(id);
-        let late = ServerFrame::Snapshot { id, revision: at(12), content: list(9) };
+        let late = ServerFrame::Snapshot {
+            id,
+            revision: at(12),
+            content: list(9),
+        };
         assert_eq!(replica.receive(late), FrameOutcome::Ignored);
     }
 }

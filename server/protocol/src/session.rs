@@ -75,7 +75,12 @@ impl Session {
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |session: &Self| {
             let (behind, waits) = (session.behind, session.waits.len());
-            (std::cmp::Reverse(behind), std::cmp::Reverse(waits), session.since, session.session)
+            (
+                std::cmp::Reverse(behind),
+                std::cmp::Reverse(waits),
+                session.since,
+                session.session,
+            )
         };
         key(self).cmp(&key(other))
     }

@@ -9,7 +9,8 @@ use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
 use crate::znode::ChildSort;
 use crate::{
-    Child, ClusterInfo, Event, Finding, Item, Lock, LockKind, Member, Node, Queue, SessionId, Stat, ZnodePath,
+    Child, ClusterInfo, Event, Finding, Item, Lock, LockKind, Member, Node, Queue, SessionId, Stat,
+    ZnodePath,
 };
 
 /// A part of a cluster that a page shows.
@@ -106,7 +107,15 @@ impl ChildRange {
     /// The first children by name.
     pub fn first(path: ZnodePath, limit: u32) -> Self {
         let (query, sort) = (String::new(), ChildSort::Name);
-        Self { path, query, sort, start: 0, around: None, limit, values: false }
+        Self {
+            path,
+            query,
+            sort,
+            start: 0,
+            around: None,
+            limit,
+            values: false,
+        }
     }
 }
 

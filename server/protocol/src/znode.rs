@@ -119,7 +119,13 @@ impl Child {
     /// The order of two children. Never equal, because the name decides last.
     pub fn order(&self, other: &Self, sort: ChildSort) -> Ordering {
         let key = |child: &Self| {
-            sort.key(&child.name, child.created, child.modified, child.subtree_bytes, child.descendants)
+            sort.key(
+                &child.name,
+                child.created,
+                child.modified,
+                child.subtree_bytes,
+                child.descendants,
+            )
         };
         (key(self), &self.name).cmp(&(key(other), &other.name))
     }
@@ -157,7 +163,12 @@ impl ChildSort {
 
 /// At most ten digits, because the number of a sequential znode may follow another digit.
 fn trailing_number(name: &str) -> Option<i64> {
-    let digits = name.bytes().rev().take(10).take_while(u8::is_ascii_digit).count();
+    let digits = name
+        .bytes()
+        .rev()
+        .take(10)
+        .take_while(u8::is_ascii_digit)
+        .count();
     name[name.len() - digits..].parse().ok()
 }
 
@@ -188,7 +199,10 @@ impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            STANDARD.decode(text).map(Self).map_err(serde::de::Error::custom)
+            STANDARD
+                .decode(text)
+                .map(Self)
+                .map_err(serde::de::Error::custom)
         } else {
             Vec::<u8>::deserialize(deserializer).map(Self)
         }
@@ -203,7 +217,10 @@ mod tests {
     fn number_at_the_end_of_a_name_is_parsed() {
         assert_eq!(trailing_number("node10"), Some(10));
         assert_eq!(trailing_number("lock-0000000007"), Some(7));
-        assert_eq!(trailing_number("session-720576348188183610000000001"), Some(1));
+        assert_eq!(
+            trailing_number("session-720576348188183610000000001"),
+            Some(1)
+        );
         assert_eq!(trailing_number("büro"), None);
         assert_eq!(trailing_number("3rd"), None);
     }

@@ -29,7 +29,11 @@ fn time() -> impl Strategy<Value = Timestamp> {
 }
 
 fn stat() -> impl Strategy<Value = Stat> {
-    (0..3_i64, 0..3_i32).prop_map(|(czxid, version)| Stat { czxid: Zxid(czxid), version, ..Stat::default() })
+    (0..3_i64, 0..3_i32).prop_map(|(czxid, version)| Stat {
+        czxid: Zxid(czxid),
+        version,
+        ..Stat::default()
+    })
 }
 
 prop_compose! {
@@ -181,7 +185,13 @@ fn rows<T: Row + std::fmt::Debug>(
 }
 
 fn lock_list() -> impl Strategy<Value = LockList> {
-    select(&[LockSort::Blocked, LockSort::Held, LockSort::Waiting, LockSort::Path]).prop_flat_map(|sort| {
+    select(&[
+        LockSort::Blocked,
+        LockSort::Held,
+        LockSort::Waiting,
+        LockSort::Path,
+    ])
+    .prop_flat_map(|sort| {
         let rows = rows(lock(), move |a, b| a.order(b, sort));
         (rows, 0..20_u32).prop_map(move |(rows, total)| LockList { sort, total, rows })
     })
@@ -207,8 +217,17 @@ fn queue_list() -> impl Strategy<Value = QueueList> {
 }
 
 fn queue_detail() -> impl Strategy<Value = QueueDetail> {
-    (option::of(queue().prop_map(Box::new)), 0..2_u32, rows(item(), Item::order))
-        .prop_map(|(queue, start, items)| QueueDetail { queue, start, items, because: String::new() })
+    (
+        option::of(queue().prop_map(Box::new)),
+        0..2_u32,
+        rows(item(), Item::order),
+    )
+        .prop_map(|(queue, start, items)| QueueDetail {
+            queue,
+            start,
+            items,
+            because: String::new(),
+        })
 }
 
 fn child_list() -> impl Strategy<Value = ChildList> {
@@ -262,7 +281,12 @@ fn journal() -> impl Strategy<Value = Journal> {
             previous_zxid: None,
             note: None,
         };
-        Journal { limit, dropped: 0, newest, events: (first..=newest).map(event).collect() }
+        Journal {
+            limit,
+            dropped: 0,
+            newest,
+            events: (first..=newest).map(event).collect(),
+        }
     })
 }
 
@@ -329,5 +353,8 @@ proptest! {
 fn long_frame_is_refused() {
     let long = Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1));
     let refused = Codec::Json.decode_client::<ClientFrame>(&long);
-    assert!(matches!(refused, Err(codec::DecodeError::TooLong)), "{refused:?}");
+    assert!(
+        matches!(refused, Err(codec::DecodeError::TooLong)),
+        "{refused:?}"
+    );
 }

@@ -30,7 +30,12 @@ pub(super) async fn replace_acls(
     audit: &AuditLog,
 ) -> Verdict {
     let (mut unchanged, mut saved, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-    let mut reads = pipelined(changes.iter().map(|change| change.read_old(session)).collect());
+    let mut reads = pipelined(
+        changes
+            .iter()
+            .map(|change| change.read_old(session))
+            .collect(),
+    );
     for change in changes {
         let Some(old) = reads.next().await else { break };
         match old {
@@ -41,7 +46,9 @@ pub(super) async fn replace_acls(
             Err(Failure::Refused { refusal, .. })
                 if !matches!(
                     refusal.code,
-                    RefusalCode::Unreachable | RefusalCode::Overloaded | RefusalCode::ZookeeperLogin
+                    RefusalCode::Unreachable
+                        | RefusalCode::Overloaded
+                        | RefusalCode::ZookeeperLogin
                 ) =>
             {
                 skipped.push((change.znode.path.clone(), refusal));
@@ -50,28 +57,46 @@ pub(super) async fn replace_acls(
         }
     }
     if !saved.is_empty() {
-        audit.save_snapshots(audit_id, saved).await.map_err(Refusal::from)?;
+        audit
+            .save_snapshots(audit_id, saved)
+            .await
+            .map_err(Refusal::from)?;
     }
     reach("kept").await;
     reach("read_again").await;
-    let mut writes = pipelined(unchanged.iter().map(|&change| change.write(session)).collect());
+    let mut writes = pipelined(
+        unchanged
+            .iter()
+            .map(|&change| change.write(session))
+            .collect(),
+    );
     for change in unchanged {
-        let Some(written) = writes.next().await else { break };
+        let Some(written) = writes.next().await else {
+            break;
+        };
         match written {
             Ok(()) => {}
-            Err(Failure::Refused { refusal, .. }) => skipped.push((change.znode.path.clone(), refusal)),
+            Err(Failure::Refused { refusal, .. }) => {
+                skipped.push((change.znode.path.clone(), refusal))
+            }
             Err(failure) => return Err(failure),
         }
     }
     reach("committed").await;
     match skipped.first() {
         Some((_, refusal)) if skipped.len() == changes.len() => Err(refusal.clone().into()),
-        _ => Ok(Commit { skipped, ..Commit::default() }),
+        _ => Ok(Commit {
+            skipped,
+            ..Commit::default()
+        }),
     }
 }
 
 /// Determines which ACLs were replaced after a reply was lost.
-pub(super) async fn resolve_acls(session: &SessionHandle, changes: &[AclChange]) -> Result<Verdict, Error> {
+pub(super) async fn resolve_acls(
+    session: &SessionHandle,
+    changes: &[AclChange],
+) -> Result<Verdict, Error> {
     session.sync().await?;
     let (mut skipped, mut is_certain) = (Vec::new(), true);
     for change in changes {
@@ -83,15 +108,17 @@ pub(super) async fn resolve_acls(session: &SessionHandle, changes: &[AclChange])
             }
             None => {
                 is_certain = false;
-                let detail =
-                    "the connection was lost, and the znode has changed since, so the result is unknown";
+                let detail = "the connection was lost, and the znode has changed since, so the result is unknown";
                 Refusal::new(RefusalCode::Changed, detail)
             }
         };
         skipped.push((change.znode.path.clone(), refusal));
     }
     Ok(if skipped.len() < changes.len() {
-        Ok(Commit { skipped, ..Commit::default() })
+        Ok(Commit {
+            skipped,
+            ..Commit::default()
+        })
     } else if is_certain {
         Err(Failure::not_committed())
     } else {
@@ -103,12 +130,23 @@ impl AclChange {
     /// `None` if the plan does something else.
     pub(super) fn all_of(plan: &Plan) -> Option<Vec<Self>> {
         let change = |(step, znode): (&Step, &ExpectedZnode)| match step {
-            Step::SetAcl { path: _, acl_version, acl } => {
-                Some(Self { znode: znode.clone(), version: *acl_version, acl: acl.clone() })
-            }
+            Step::SetAcl {
+                path: _,
+                acl_version,
+                acl,
+            } => Some(Self {
+                znode: znode.clone(),
+                version: *acl_version,
+                acl: acl.clone(),
+            }),
             _ => None,
         };
-        let changes: Option<Vec<Self>> = plan.steps.iter().zip(&plan.identities).map(change).collect();
+        let changes: Option<Vec<Self>> = plan
+            .steps
+            .iter()
+            .zip(&plan.identities)
+            .map(change)
+            .collect();
         changes.filter(|changes| !changes.is_empty())
     }
 
@@ -124,7 +162,12 @@ impl AclChange {
         let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
         self.verify(&stat)?;
         // The data stays in ZooKeeper.
-        Ok(ZnodeSnapshot { path: self.znode.path.clone(), data: Vec::new(), acl, stat })
+        Ok(ZnodeSnapshot {
+            path: self.znode.path.clone(),
+            data: Vec::new(),
+            acl,
+            stat,
+        })
     }
 
     async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
@@ -156,11 +199,17 @@ impl AclChange {
             },
             Err(error) => return Err(error),
         };
-        let Some(stat) = stat.filter(|stat| stat.czxid == self.znode.czxid) else { return Ok(None) };
+        let Some(stat) = stat.filter(|stat| stat.czxid == self.znode.czxid) else {
+            return Ok(None);
+        };
 
         if stat.aversion == self.version {
             // The request may still be on its way. It fails after the version has changed.
-            let write_back = async { session.set_acl(path, &session.acl(path).await?, self.version).await };
+            let write_back = async {
+                session
+                    .set_acl(path, &session.acl(path).await?, self.version)
+                    .await
+            };
             return match write_back.await {
                 // Without ADMIN, the request fails, too.
                 Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
@@ -180,7 +229,10 @@ impl AclChange {
 }
 
 pub(super) fn acl_changed(path: &ZnodePath) -> Refusal {
-    Refusal::new(RefusalCode::Changed, format!("the ACL of `{path}` has changed since; look at it again"))
+    Refusal::new(
+        RefusalCode::Changed,
+        format!("the ACL of `{path}` has changed since; look at it again"),
+    )
 }
 
 fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
@@ -202,7 +254,11 @@ fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
         // ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
         Some((user, password)) if !user.is_empty() && !password.is_empty() => {
             let id = format!("{user}:{}", STANDARD.encode(Sha1::digest(&entry.id)));
-            Ok(AclEntry { scheme: "digest".to_owned(), id, ..entry })
+            Ok(AclEntry {
+                scheme: "digest".to_owned(),
+                id,
+                ..entry
+            })
         }
         _ => {
             let detail = "the id of the scheme `password` must be `USER:PASSWORD`";
@@ -224,10 +280,22 @@ mod tests {
         };
         // The example of ZooKeeper's programmer's guide.
         let hashed = hash_password(entry("password", "super:admin")).unwrap();
-        assert_eq!(hashed, entry("digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="));
-        assert_eq!(hash_password(entry("sasl", "ana")).unwrap(), entry("sasl", "ana"));
+        assert_eq!(
+            hashed,
+            entry("digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=")
+        );
+        assert_eq!(
+            hash_password(entry("sasl", "ana")).unwrap(),
+            entry("sasl", "ana")
+        );
         for id in ["ana", "ana:", ":secret"] {
-            assert!(!hash_password(entry("password", id)).unwrap_err().detail.contains(id), "{id}");
+            assert!(
+                !hash_password(entry("password", id))
+                    .unwrap_err()
+                    .detail
+                    .contains(id),
+                "{id}"
+            );
         }
     }
 }

@@ -36,37 +36,71 @@ impl Actions {
     ) -> Result<ApprovalBody, Refusal> {
         let reason = decision.reason.trim();
         if reason.chars().count() > 500 {
-            return Err(Refusal::new(RefusalCode::BadRequest, "`reason` must have at most 500 characters"));
+            return Err(Refusal::new(
+                RefusalCode::BadRequest,
+                "`reason` must have at most 500 characters",
+            ));
         }
         let app = &self.app;
-        app.authorize_change(principal, Permission::Approve, "approval").await?;
-        let request = self.approvals.list().into_iter().find(|request| request.id == id);
-        let visible = request.and_then(|request| Some((self.context_of(principal, &request)?, request)));
+        app.authorize_change(principal, Permission::Approve, "approval")
+            .await?;
+        let request = self
+            .approvals
+            .list()
+            .into_iter()
+            .find(|request| request.id == id);
+        let visible =
+            request.and_then(|request| Some((self.context_of(principal, &request)?, request)));
         let (context, request) = visible.ok_or_else(unknown_request)?;
-        let (approval, paths) = (BTreeSet::from([Permission::Approve]), affected_paths(&request.plan));
-        let checked = app.authorizer.check(principal, &approval, &paths, &request.cluster);
-        app.audit.record_if_denied(principal, "approval", Some(&request.cluster), None, checked).await?;
+        let (approval, paths) = (
+            BTreeSet::from([Permission::Approve]),
+            affected_paths(&request.plan),
+        );
+        let checked = app
+            .authorizer
+            .check(principal, &approval, &paths, &request.cluster);
+        app.audit
+            .record_if_denied(principal, "approval", Some(&request.cluster), None, checked)
+            .await?;
         if approve && context.has_changed(&request.plan).await {
             let detail = "the plan has changed since the request; request approval again";
             return Err(Refusal::new(RefusalCode::Changed, detail));
         }
         let verb = if approve { "approve" } else { "reject" };
-        let detail = format!("{verb} the plan {} of {}: {reason}", request.plan.digest, request.requested_by);
-        let event = app.audit.record_event_intent(principal, "approval", detail).await?;
-        let decided = self.approvals.decide(principal, id, &decision.digest, approve, reason);
+        let detail = format!(
+            "{verb} the plan {} of {}: {reason}",
+            request.plan.digest, request.requested_by
+        );
+        let event = app
+            .audit
+            .record_event_intent(principal, "approval", detail)
+            .await?;
+        let decided = self
+            .approvals
+            .decide(principal, id, &decision.digest, approve, reason);
         app.audit
-            .record_event_outcome(event, decided.as_ref().err().map(|refusal| refusal.detail.clone()))
+            .record_event_outcome(
+                event,
+                decided.as_ref().err().map(|refusal| refusal.detail.clone()),
+            )
             .await;
         Ok(context.to_body(decided?).await)
     }
 
     /// The cluster of a request; `None` if it is hidden. Users see their own requests. Approvers see any request without hidden paths.
-    fn context_of(self: &Arc<Self>, principal: &Principal, request: &ApprovalBody) -> Option<ActionContext> {
+    fn context_of(
+        self: &Arc<Self>,
+        principal: &Principal,
+        request: &ApprovalBody,
+    ) -> Option<ActionContext> {
         let visibility = self.app.authorizer.visibility(principal, &request.cluster);
         let is_visible = request.requested_by_subject == principal.subject
             || principal.can_approve()
-                && affected_paths(&request.plan).iter().all(|path| visibility.can_see(path));
-        self.context(&request.cluster, principal.clone()).filter(|_| is_visible)
+                && affected_paths(&request.plan)
+                    .iter()
+                    .all(|path| visibility.can_see(path));
+        self.context(&request.cluster, principal.clone())
+            .filter(|_| is_visible)
     }
 }
 
@@ -100,7 +134,9 @@ pub(super) struct ApprovalRequest<'a> {
 
 impl Default for Approvals {
     fn default() -> Self {
-        Self { requests: LeaseStore::new(Self::LIFETIME) }
+        Self {
+            requests: LeaseStore::new(Self::LIFETIME),
+        }
     }
 }
 
@@ -117,7 +153,11 @@ impl Approvals {
         request: ApprovalRequest<'_>,
     ) -> Result<Option<Lease<'_, String, ApprovalBody>>, Refusal> {
         let mut requests = self.requests.lock();
-        let Some(body) = requests.iter().find(|body| request.matches(principal, body)).cloned() else {
+        let Some(body) = requests
+            .iter()
+            .find(|body| request.matches(principal, body))
+            .cloned()
+        else {
             return Ok(None);
         };
         match body.state {
@@ -129,7 +169,10 @@ impl Approvals {
             ApprovalState::Rejected => {
                 requests.remove(&body.id);
                 let by = body.decided_by.unwrap_or_default();
-                let reason = body.decided_why.map(|reason| format!(" ({reason})")).unwrap_or_default();
+                let reason = body
+                    .decided_why
+                    .map(|reason| format!(" ({reason})"))
+                    .unwrap_or_default();
                 Err(Refusal::new(
                     RefusalCode::Rejected,
                     format!("{by} rejected this{reason}; nothing was done"),
@@ -145,12 +188,19 @@ impl Approvals {
         request: ApprovalRequest<'_>,
     ) -> Result<(ApprovalBody, bool), Refusal> {
         let mut requests = self.requests.lock();
-        if let Some(body) = requests.iter().find(|body| request.matches(principal, body)) {
+        if let Some(body) = requests
+            .iter()
+            .find(|body| request.matches(principal, body))
+        {
             return Ok((body.clone(), false));
         }
-        let own = requests.iter().filter(|body| body.requested_by_subject == principal.subject).count();
+        let own = requests
+            .iter()
+            .filter(|body| body.requested_by_subject == principal.subject)
+            .count();
         if own >= Self::MAX_REQUESTS_PER_PERSON || requests.iter().count() >= Self::MAX_REQUESTS {
-            let detail = "too many requests are waiting for approval; try again when some have been decided";
+            let detail =
+                "too many requests are waiting for approval; try again when some have been decided";
             return Err(Refusal::new(RefusalCode::TooMany, detail));
         }
         let now = clock::now();
@@ -182,7 +232,9 @@ impl Approvals {
         digest: &str,
     ) -> Option<Action> {
         let requests = self.requests.lock();
-        let mut own = requests.iter().filter(|body| body.requested_by_subject == principal.subject);
+        let mut own = requests
+            .iter()
+            .filter(|body| body.requested_by_subject == principal.subject);
         let body = own.find(|body| body.cluster == cluster && body.plan.digest == digest)?;
         Some(body.plan.action.clone())
     }
@@ -204,7 +256,9 @@ impl Approvals {
         reason: &str,
     ) -> Result<ApprovalBody, Refusal> {
         let mut requests = self.requests.lock();
-        let body = requests.get_mut(&id.to_owned()).ok_or_else(unknown_request)?;
+        let body = requests
+            .get_mut(&id.to_owned())
+            .ok_or_else(unknown_request)?;
         if !principal.can_approve() {
             let detail = "only administrators and approvers can decide requests";
             return Err(Refusal::new(RefusalCode::Forbidden, detail));
@@ -214,14 +268,22 @@ impl Approvals {
             return Err(Refusal::new(RefusalCode::Forbidden, detail));
         }
         if body.plan.digest != digest {
-            let detail = "the plan of this request has changed since you opened it; review it again";
+            let detail =
+                "the plan of this request has changed since you opened it; review it again";
             return Err(Refusal::new(RefusalCode::Changed, detail));
         }
         if body.state != ApprovalState::Waiting {
             let by = body.decided_by.clone().unwrap_or_default();
-            return Err(Refusal::new(RefusalCode::Changed, format!("{by} has already decided this request")));
+            return Err(Refusal::new(
+                RefusalCode::Changed,
+                format!("{by} has already decided this request"),
+            ));
         }
-        body.state = if approve { ApprovalState::Approved } else { ApprovalState::Rejected };
+        body.state = if approve {
+            ApprovalState::Approved
+        } else {
+            ApprovalState::Rejected
+        };
         body.decided_by = Some(principal.name.clone());
         body.decided_why = Some(reason.to_owned()).filter(|reason| !reason.is_empty());
         Ok(body.clone())
@@ -239,7 +301,10 @@ impl ApprovalRequest<'_> {
 }
 
 fn unknown_request() -> Refusal {
-    Refusal::new(RefusalCode::NoApproval, "this request does not exist, or it is older than ten minutes")
+    Refusal::new(
+        RefusalCode::NoApproval,
+        "this request does not exist, or it is older than ten minutes",
+    )
 }
 
 #[cfg(test)]
@@ -250,15 +315,27 @@ mod tests {
     use crate::auth::tests::principal;
 
     fn fixture() -> (Approvals, Principal, Principal) {
-        (Approvals::default(), principal("local:ann", Role::Admin), principal("local:bob", Role::Admin))
+        (
+            Approvals::default(),
+            principal("local:ann", Role::Admin),
+            principal("local:bob", Role::Admin),
+        )
     }
 
     fn plan(digest: &str) -> Plan {
-        Plan { digest: digest.into(), ..crate::audit::tests::plan("/a/b") }
+        Plan {
+            digest: digest.into(),
+            ..crate::audit::tests::plan("/a/b")
+        }
     }
 
     fn request_for(plan: &Plan) -> ApprovalRequest<'_> {
-        ApprovalRequest { cluster: "c", plan, reason: "why", ticket: None }
+        ApprovalRequest {
+            cluster: "c",
+            plan,
+            reason: "why",
+            ticket: None,
+        }
     }
 
     #[test]
@@ -267,14 +344,29 @@ mod tests {
         let (one, two) = (plan("1"), plan("2"));
         let (request, new) = approvals.request(&ann, request_for(&one)).unwrap();
         assert!(new && !approvals.request(&ann, request_for(&one)).unwrap().1);
-        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none());
+        assert!(
+            approvals
+                .lease_approval(&ann, request_for(&one))
+                .unwrap()
+                .is_none()
+        );
         let code = |principal: &Principal, digest: &str| {
-            approvals.decide(principal, &request.id, digest, true, "").unwrap_err().code
+            approvals
+                .decide(principal, &request.id, digest, true, "")
+                .unwrap_err()
+                .code
         };
         assert_eq!(code(&ann, "1"), RefusalCode::Forbidden, "her own request");
         let other_session = principal("local:ann", Role::Admin);
-        assert_eq!(code(&other_session, "1"), RefusalCode::Forbidden, "her own request");
-        assert_eq!(code(&principal("local:eve", Role::Operator), "1"), RefusalCode::Forbidden);
+        assert_eq!(
+            code(&other_session, "1"),
+            RefusalCode::Forbidden,
+            "her own request"
+        );
+        assert_eq!(
+            code(&principal("local:eve", Role::Operator), "1"),
+            RefusalCode::Forbidden
+        );
         assert_eq!(code(&bob, "2"), RefusalCode::Changed, "another plan");
         let changes = approvals.requests.change_count();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
@@ -283,16 +375,54 @@ mod tests {
         for (principal, other) in [
             (&bob, request_for(&one)),
             (&ann, request_for(&two)),
-            (&ann, ApprovalRequest { reason: "another", ..request_for(&one) }),
-            (&ann, ApprovalRequest { ticket: Some("T"), ..request_for(&one) }),
-            (&ann, ApprovalRequest { cluster: "d", ..request_for(&one) }),
+            (
+                &ann,
+                ApprovalRequest {
+                    reason: "another",
+                    ..request_for(&one)
+                },
+            ),
+            (
+                &ann,
+                ApprovalRequest {
+                    ticket: Some("T"),
+                    ..request_for(&one)
+                },
+            ),
+            (
+                &ann,
+                ApprovalRequest {
+                    cluster: "d",
+                    ..request_for(&one)
+                },
+            ),
         ] {
-            assert!(approvals.lease_approval(principal, other).unwrap().is_none(), "{other:?}");
+            assert!(
+                approvals
+                    .lease_approval(principal, other)
+                    .unwrap()
+                    .is_none(),
+                "{other:?}"
+            );
         }
-        drop(approvals.lease_approval(&ann, request_for(&one)).unwrap().expect("approved"));
-        let lease = approvals.lease_approval(&ann, request_for(&one)).unwrap().expect("not used yet");
+        drop(
+            approvals
+                .lease_approval(&ann, request_for(&one))
+                .unwrap()
+                .expect("approved"),
+        );
+        let lease = approvals
+            .lease_approval(&ann, request_for(&one))
+            .unwrap()
+            .expect("not used yet");
         assert_eq!(lease.consume().decided_by.as_deref(), Some("local:bob"));
-        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none(), "used already");
+        assert!(
+            approvals
+                .lease_approval(&ann, request_for(&one))
+                .unwrap()
+                .is_none(),
+            "used already"
+        );
     }
 
     #[test]
@@ -300,11 +430,20 @@ mod tests {
         let (approvals, ann, bob) = fixture();
         let plan = plan("1");
         let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
-        approvals.decide(&bob, &request.id, "1", false, "not now").unwrap();
-        let refusal = approvals.lease_approval(&ann, request_for(&plan)).unwrap_err();
+        approvals
+            .decide(&bob, &request.id, "1", false, "not now")
+            .unwrap();
+        let refusal = approvals
+            .lease_approval(&ann, request_for(&plan))
+            .unwrap_err();
         assert_eq!(refusal.code, RefusalCode::Rejected);
         assert!(refusal.detail.contains("local:bob") && refusal.detail.contains("not now"));
-        assert!(approvals.lease_approval(&ann, request_for(&plan)).unwrap().is_none());
+        assert!(
+            approvals
+                .lease_approval(&ann, request_for(&plan))
+                .unwrap()
+                .is_none()
+        );
     }
 
     #[test]
@@ -315,10 +454,17 @@ mod tests {
         approvals.decide(&bob, &approved.id, "1", true, "").unwrap();
         let (waiting, _) = approvals.request(&ann, request_for(&two)).unwrap();
         approvals.requests.lock().expire();
-        let refusal = approvals.decide(&bob, &waiting.id, "2", true, "").unwrap_err();
+        let refusal = approvals
+            .decide(&bob, &waiting.id, "2", true, "")
+            .unwrap_err();
         assert_eq!(refusal.code, RefusalCode::NoApproval);
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
-        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none());
+        assert!(
+            approvals
+                .lease_approval(&ann, request_for(&one))
+                .unwrap()
+                .is_none()
+        );
         assert_eq!(approvals.list(), []);
     }
 
@@ -328,10 +474,18 @@ mod tests {
         let plan = plan("1");
         let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
-        let lease = approvals.lease_approval(&ann, request_for(&plan)).unwrap().expect("approved");
+        let lease = approvals
+            .lease_approval(&ann, request_for(&plan))
+            .unwrap()
+            .expect("approved");
         approvals.requests.clear();
         drop(lease);
-        assert!(approvals.lease_approval(&ann, request_for(&plan)).unwrap().is_none());
+        assert!(
+            approvals
+                .lease_approval(&ann, request_for(&plan))
+                .unwrap()
+                .is_none()
+        );
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
     }
 }

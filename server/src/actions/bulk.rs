@@ -86,7 +86,9 @@ impl ActionContext {
         let kind = request.action.name();
         let planned = self.plan_job(request).await;
         let (audit, principal) = (&self.app.audit, &self.principal);
-        let planned = audit.record_if_denied(principal, kind, Some(self.name()), None, planned).await;
+        let planned = audit
+            .record_if_denied(principal, kind, Some(self.name()), None, planned)
+            .await;
         let visible = self.visible_revision();
         let job = planned.map_err(|mut refusal| {
             visible.redact_text(None, &mut refusal.detail);
@@ -94,11 +96,17 @@ impl ActionContext {
         })?;
         let (mut plan, requirements) = (job.plan.clone(), job.requirements.clone());
         if requirements.approvals > 0 {
-            plan.warnings.push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
+            plan.warnings
+                .push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
         }
         self.actions.bulk_jobs.add(job);
-        plan.refused.iter_mut().for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
-        Ok(BulkPlanBody { plan, requirements: requirements.into() })
+        plan.refused
+            .iter_mut()
+            .for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
+        Ok(BulkPlanBody {
+            plan,
+            requirements: requirements.into(),
+        })
     }
 
     /// Starts a reviewed job, and returns immediately. Repeating the request returns the progress.
@@ -112,7 +120,9 @@ impl ActionContext {
         let started = self.start_bulk(&job, request);
         let (audit, principal) = (&self.app.audit, &self.principal);
         let (kind, subject) = (job.plan.action.name(), Some(&job.plan.subject));
-        audit.record_if_denied(principal, kind, Some(self.name()), subject, started).await?;
+        audit
+            .record_if_denied(principal, kind, Some(self.name()), subject, started)
+            .await?;
         Ok(self.redacted_progress(&job, 0, 0))
     }
 
@@ -132,26 +142,48 @@ impl ActionContext {
             confirmed: true,
             approved: false,
         };
-        let (principal, permissions) = (&self.principal, Permission::for_action(&job.items[0].action));
+        let (principal, permissions) = (
+            &self.principal,
+            Permission::for_action(&job.items[0].action),
+        );
         let permit = self
             .app
             .authorizer
-            .authorize(principal, &permissions, &job.affected_paths, self.name(), &justification)
+            .authorize(
+                principal,
+                &permissions,
+                &job.affected_paths,
+                self.name(),
+                &justification,
+            )
             .map_err(explain_approval)?;
         jobs.start(job, &request.idempotency_key, &principal.name)?;
-        let run = BulkRun { context: self.clone(), job: job.clone(), request: request.clone(), permit };
+        let run = BulkRun {
+            context: self.clone(),
+            job: job.clone(),
+            request: request.clone(),
+            permit,
+        };
         let (running, job) = (self.app.tasks.spawn(run.run()), job.clone());
         self.app.tasks.spawn(async move {
             if let Err(error) = running.await {
                 tracing::error!(%error, "a bulk job crashed");
-                job.end(BulkState::Broken, Some("an internal error; see the server's log".to_owned()));
+                job.end(
+                    BulkState::Broken,
+                    Some("an internal error; see the server's log".to_owned()),
+                );
             }
         });
         Ok(())
     }
 
     /// The progress of a job, with the results from number `after`.
-    pub fn bulk_progress(&self, digest: &str, after: u32, limit: usize) -> Result<BulkProgress, Refusal> {
+    pub fn bulk_progress(
+        &self,
+        digest: &str,
+        after: u32,
+        limit: usize,
+    ) -> Result<BulkProgress, Refusal> {
         let job = self.visible_job(digest)?;
         Ok(self.redacted_progress(&job, after as usize, limit))
     }
@@ -164,17 +196,28 @@ impl ActionContext {
         }
         let job = self.visible_job(digest)?;
         job.request_stop();
-        let detail = format!("stop the bulk {digest} of `{}` in {}", job.plan.subject, self.name());
+        let detail = format!(
+            "stop the bulk {digest} of `{}` in {}",
+            job.plan.subject,
+            self.name()
+        );
         // The job stops even if this cannot be recorded.
-        self.app.audit.record_event(&self.principal, "bulk", detail).await;
+        self.app
+            .audit
+            .record_event(&self.principal, "bulk", detail)
+            .await;
         Ok(self.redacted_progress(&job, 0, 0))
     }
 
     /// The jobs that were started since the server started, newest first, without their results.
     pub fn list_bulk_jobs(&self) -> Vec<BulkProgress> {
         let jobs: Vec<_> = self.actions.bulk_jobs.0.lock().values().cloned().collect();
-        let started = jobs.iter().filter(|job| self.can_see(job) && job.is_started());
-        let mut list: Vec<_> = started.map(|job| self.redacted_progress(job, 0, 0)).collect();
+        let started = jobs
+            .iter()
+            .filter(|job| self.can_see(job) && job.is_started());
+        let mut list: Vec<_> = started
+            .map(|job| self.redacted_progress(job, 0, 0))
+            .collect();
         list.sort_by_key(|progress| std::cmp::Reverse(progress.began));
         list
     }
@@ -192,9 +235,16 @@ impl ActionContext {
     fn redacted_progress(&self, job: &BulkJob, after: usize, limit: usize) -> BulkProgress {
         let mut progress = job.progress(after, limit);
         let visible = self.visible_revision();
-        progress.results.retain(|result| visible.visibility().can_see(&result.path));
-        let details = progress.results.iter_mut().filter_map(|result| result.detail.as_mut());
-        details.chain(&mut progress.because).for_each(|text| visible.redact_text(None, text));
+        progress
+            .results
+            .retain(|result| visible.visibility().can_see(&result.path));
+        let details = progress
+            .results
+            .iter_mut()
+            .filter_map(|result| result.detail.as_mut());
+        details
+            .chain(&mut progress.because)
+            .for_each(|text| visible.redact_text(None, text));
         progress
     }
 }
@@ -203,15 +253,21 @@ impl BulkJobs {
     fn add(&self, job: BulkJob) {
         let mut jobs = self.0.lock();
         // The same selection has the same digest, and must not replace a running job.
-        if jobs.get(&job.plan.digest).is_some_and(|job| job.is_running()) {
+        if jobs
+            .get(&job.plan.digest)
+            .is_some_and(|job| job.is_running())
+        {
             return;
         }
         jobs.insert(job.plan.digest.clone(), Arc::new(job));
-        let items =
-            |jobs: &BTreeMap<_, Arc<BulkJob>>| jobs.values().map(|job| job.items.len()).sum::<usize>();
+        let items = |jobs: &BTreeMap<_, Arc<BulkJob>>| {
+            jobs.values().map(|job| job.items.len()).sum::<usize>()
+        };
         while jobs.len() > MAX_JOBS || jobs.len() > 1 && items(&jobs) > MAX_ITEMS {
             let idle = jobs.values().filter(|job| !job.is_running());
-            let Some(oldest) = idle.min_by_key(|job| job.planned_at).cloned() else { break };
+            let Some(oldest) = idle.min_by_key(|job| job.planned_at).cloned() else {
+                break;
+            };
             jobs.remove(&oldest.plan.digest);
         }
     }
@@ -219,7 +275,10 @@ impl BulkJobs {
     /// Fails if the job was already started, was invalidated in the meantime, or would exceed the limit of running jobs.
     fn start(&self, job: &Arc<BulkJob>, key: &str, name: &str) -> Result<(), Refusal> {
         let jobs = self.0.lock();
-        if !jobs.get(&job.plan.digest).is_some_and(|known| Arc::ptr_eq(known, job)) {
+        if !jobs
+            .get(&job.plan.digest)
+            .is_some_and(|known| Arc::ptr_eq(known, job))
+        {
             return Err(unknown_job());
         }
         check_running_jobs(&jobs)?;
@@ -236,7 +295,11 @@ impl BulkJob {
     /// Only the person who planned a job can start it, and only for some time.
     fn check_owner(&self, subject: &str) -> Result<(), Refusal> {
         let is_expired = self.planned_at.elapsed() >= PLAN_LIFETIME && !self.is_started();
-        if self.owner == subject && !is_expired { Ok(()) } else { Err(unknown_job()) }
+        if self.owner == subject && !is_expired {
+            Ok(())
+        } else {
+            Err(unknown_job())
+        }
     }
 
     /// Whether the same request has already started the job. Fails if another request has.
@@ -265,7 +328,10 @@ impl BulkJob {
     }
 
     fn is_running(&self) -> bool {
-        matches!(self.progress.lock().state, Some(BulkState::Running | BulkState::Stopping))
+        matches!(
+            self.progress.lock().state,
+            Some(BulkState::Running | BulkState::Stopping)
+        )
     }
 
     fn request_stop(&self) {
@@ -285,14 +351,28 @@ impl BulkJob {
 
     fn end(&self, state: BulkState, reason: Option<String>) {
         let mut progress = self.progress.lock();
-        (progress.state, progress.reason, progress.ended_at) = (Some(state), reason, Some(clock::now()));
+        (progress.state, progress.reason, progress.ended_at) =
+            (Some(state), reason, Some(clock::now()));
     }
 
     fn progress(&self, after: usize, limit: usize) -> BulkProgress {
         let progress = self.progress.lock();
-        let count =
-            |outcome| to_u32(progress.results.iter().filter(|result| result.outcome == outcome).count());
-        let results: Vec<BulkResult> = progress.results.iter().skip(after).take(limit).cloned().collect();
+        let count = |outcome| {
+            to_u32(
+                progress
+                    .results
+                    .iter()
+                    .filter(|result| result.outcome == outcome)
+                    .count(),
+            )
+        };
+        let results: Vec<BulkResult> = progress
+            .results
+            .iter()
+            .skip(after)
+            .take(limit)
+            .cloned()
+            .collect();
         let next = after + results.len();
         BulkProgress {
             digest: self.plan.digest.clone(),
@@ -306,7 +386,10 @@ impl BulkJob {
             changed: count(BulkOutcome::Changed),
             failed: count(BulkOutcome::Failed),
             unknown: count(BulkOutcome::Unknown),
-            left: self.plan.count.saturating_sub(to_u32(progress.results.len())),
+            left: self
+                .plan
+                .count
+                .saturating_sub(to_u32(progress.results.len())),
             began: progress.started_at,
             ended: progress.ended_at,
             next: (next < progress.results.len()).then(|| to_u32(next)),
@@ -317,8 +400,9 @@ impl BulkJob {
 
 fn check_running_jobs(jobs: &BTreeMap<String, Arc<BulkJob>>) -> Result<(), Refusal> {
     if jobs.values().filter(|job| job.is_running()).count() >= MAX_RUNNING {
-        let detail =
-            format!("{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one");
+        let detail = format!(
+            "{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one"
+        );
         return Err(Refusal::new(RefusalCode::TooMany, detail));
     }
     Ok(())
@@ -329,7 +413,8 @@ fn to_u32(count: usize) -> u32 {
 }
 
 fn already_started() -> Refusal {
-    let detail = "this bulk job was already started with another `idempotency_key`; see its progress";
+    let detail =
+        "this bulk job was already started with another `idempotency_key`; see its progress";
     Refusal::new(RefusalCode::BadRequest, detail)
 }
 
@@ -370,7 +455,10 @@ mod tests {
                 refused_count: 0,
                 warnings: Vec::new(),
                 effects: Vec::new(),
-                confirm: Confirmation { what: String::new(), expected: "3".into() },
+                confirm: Confirmation {
+                    what: String::new(),
+                    expected: "3".into(),
+                },
             },
             batching: Batching::Items,
             items: Vec::new(),
@@ -384,7 +472,9 @@ mod tests {
     #[test]
     fn bulk_starts_only_for_its_owner_before_it_expires() {
         let mut job = job();
-        let code = |job: &BulkJob, subject: &str| job.check_owner(subject).err().map(|refusal| refusal.code);
+        let code = |job: &BulkJob, subject: &str| {
+            job.check_owner(subject).err().map(|refusal| refusal.code)
+        };
         assert_eq!(code(&job, "local:ann"), None);
         assert_eq!(code(&job, "local:bob"), Some(RefusalCode::UnknownPlan));
         job.planned_at = Instant::now().checked_sub(PLAN_LIFETIME).unwrap();
@@ -401,8 +491,14 @@ mod tests {
         assert!(!job.is_started_with("k").unwrap());
         job.start("k", "ann").unwrap();
         assert!(job.is_started_with("k").unwrap());
-        assert_eq!(job.is_started_with("other").unwrap_err().code, RefusalCode::BadRequest);
-        assert_eq!(job.start("k", "ann").unwrap_err().code, RefusalCode::BadRequest);
+        assert_eq!(
+            job.is_started_with("other").unwrap_err().code,
+            RefusalCode::BadRequest
+        );
+        assert_eq!(
+            job.start("k", "ann").unwrap_err().code,
+            RefusalCode::BadRequest
+        );
         job.request_stop();
         assert!(job.is_stopping() && job.is_running());
         job.end(BulkState::Stopped, None);
@@ -417,8 +513,14 @@ mod tests {
             job.plan.digest = number.to_string();
             jobs.add(job);
             let job = jobs.0.lock()[&number.to_string()].clone();
-            let refusal = jobs.start(&job, "k", "ann").err().map(|refusal| refusal.code);
-            assert_eq!(refusal, (number == MAX_RUNNING).then_some(RefusalCode::TooMany));
+            let refusal = jobs
+                .start(&job, "k", "ann")
+                .err()
+                .map(|refusal| refusal.code);
+            assert_eq!(
+                refusal,
+                (number == MAX_RUNNING).then_some(RefusalCode::TooMany)
+            );
         }
     }
 }

@@ -46,25 +46,39 @@ pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error
 
 /// The write that adds the marker to a transaction.
 pub(super) fn create_marker(id: &str) -> Write {
-    Write::Create { path: path(id), data: COMMITTED.to_vec(), acl: None, mode: CreateMode::Persistent }
+    Write::Create {
+        path: path(id),
+        data: COMMITTED.to_vec(),
+        acl: None,
+        mode: CreateMode::Persistent,
+    }
 }
 
 /// Deletes some old markers. It starts after the marker `id`, so that later calls check other markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
-    let Ok(mut names) = session.children(&parent()).await else { return };
+    let Ok(mut names) = session.children(&parent()).await else {
+        return;
+    };
     names.sort_unstable();
     let next = names.partition_point(|name| name.as_str() <= id);
     names.rotate_left(next);
 
     let mut markers = Vec::new();
-    for path in std::iter::once(path(id)).chain(names.iter().take(MAX_PRUNED).map(|name| path(name))) {
+    for path in
+        std::iter::once(path(id)).chain(names.iter().take(MAX_PRUNED).map(|name| path(name)))
+    {
         if let Ok(Some(stat)) = session.stat(&path).await {
             markers.push((path, stat));
         }
     }
 
     // The newest marker shows the leader's clock. One wrong clock must not expire the markers of open actions.
-    let now = markers.iter().map(|(_, stat)| stat.ctime).max().unwrap_or_default().min(clock::now());
+    let now = markers
+        .iter()
+        .map(|(_, stat)| stat.ctime)
+        .max()
+        .unwrap_or_default()
+        .min(clock::now());
     for (path, stat) in markers {
         if stat.ctime.millis_until(now) > MARKER_LIFETIME_MS {
             session.delete(&path, stat.version).await.ok();

@@ -16,10 +16,13 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl, read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
+    read_znodes,
 };
 use crate::app::{App, MirroredCluster};
-use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
+use crate::audit::{
+    AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action,
+};
 use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
 use crate::clock;
@@ -72,7 +75,11 @@ impl Execution {
         request: &ExecuteRequest,
         audit_id: &str,
     ) -> Result<Self, Refusal> {
-        let ticket = request.ticket.as_deref().map(str::trim).filter(|ticket| !ticket.is_empty());
+        let ticket = request
+            .ticket
+            .as_deref()
+            .map(str::trim)
+            .filter(|ticket| !ticket.is_empty());
         let entry = AuditEntry {
             cluster: context.name().to_owned(),
             reason: Some(request.reason.trim().to_owned()),
@@ -83,7 +90,13 @@ impl Execution {
             Action::Restore(restore) => context.restorable_snapshots(restore).await?.1,
             _ => Vec::new(),
         };
-        let mut execution = Self { plan, permit, entry, restored, marker: Marker::Preferred };
+        let mut execution = Self {
+            plan,
+            permit,
+            entry,
+            restored,
+            marker: Marker::Preferred,
+        };
         execution.update_target();
         Ok(execution)
     }
@@ -91,15 +104,26 @@ impl Execution {
     fn update_target(&mut self) {
         let target = self.plan.action.target();
         // A returning item may have a new znode since the review.
-        let znode = self.plan.identities.first().filter(|_| target.is_some()).map(ExpectedZnode::target);
+        let znode = self
+            .plan
+            .identities
+            .first()
+            .filter(|_| target.is_some())
+            .map(ExpectedZnode::target);
         if let Some(ZnodeSnapshot { path, stat, .. }) = self.restored.first() {
             self.entry.path = Some(path.to_string());
-            self.entry.identity =
-                Some(AuditIdentity { czxid: stat.czxid, version: stat.version, session: stat.owner() });
+            self.entry.identity = Some(AuditIdentity {
+                czxid: stat.czxid,
+                version: stat.version,
+                session: stat.owner(),
+            });
         } else if let Some(target) = znode.as_ref().or(target) {
             self.entry.path = Some(target.path.to_string());
-            self.entry.identity =
-                Some(AuditIdentity { czxid: target.czxid, version: target.version, session: target.session });
+            self.entry.identity = Some(AuditIdentity {
+                czxid: target.czxid,
+                version: target.version,
+                session: target.session,
+            });
         } else {
             self.entry.path = self.plan.action.path().map(ToString::to_string);
         }
@@ -109,31 +133,48 @@ impl Execution {
     pub(super) async fn run(mut self, context: &ActionContext) -> Result<ExecutionResult, Refusal> {
         let (outcome, refusal, commit) = match self.execute(context).await? {
             Ok(commit) => (Outcome::Done, None, commit),
-            Err(Failure::Refused { refusal, .. }) => (Outcome::Refused, Some(refusal), Commit::default()),
+            Err(Failure::Refused { refusal, .. }) => {
+                (Outcome::Refused, Some(refusal), Commit::default())
+            }
             Err(Failure::Unknown { .. } | Failure::Undecidable) => {
                 (Outcome::Unknown, None, Commit::default())
             }
         };
         let is_mirrored =
             |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
-        let revision = context.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
+        let revision = context
+            .mirror
+            .wait_for(MIRROR_TIMEOUT, is_mirrored)
+            .await
+            .id;
         let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
-        Ok(ExecutionResult { outcome, refusal, revision, audit_id, created, gone: commit.gone })
+        Ok(ExecutionResult {
+            outcome,
+            refusal,
+            revision,
+            audit_id,
+            created,
+            gone: commit.gone,
+        })
     }
 
     /// Whether a revision shows the result of the transaction.
     pub(super) fn is_mirrored(&self, revision: &Revision, commit: &Commit) -> bool {
         let is_gone = |znode: &ExpectedZnode| !Mirror::contains(revision, &znode.path, znode.czxid);
         let is_written = |step: &Step| match step {
-            Step::SetData { path, version, .. } => {
-                revision.tree.get(path).is_none_or(|znode| znode.stat().version != *version)
-            }
+            Step::SetData { path, version, .. } => revision
+                .tree
+                .get(path)
+                .is_none_or(|znode| znode.stat().version != *version),
             _ => true,
         };
         self.plan.deleted_znodes().all(is_gone)
             && self.plan.steps.iter().all(is_written)
-            && commit.created.iter().all(|(_, created)| was_created(revision, &self.plan, created))
+            && commit
+                .created
+                .iter()
+                .all(|(_, created)| was_created(revision, &self.plan, created))
     }
 
     /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
@@ -150,7 +191,11 @@ impl Execution {
         if let Ok(commit) = &mut verdict {
             commit.gone = wait_for_revoke(context, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = verdict {
-            let action = OpenAction { entry: self.entry.clone(), plan: Some(self.plan.clone()), has_marker };
+            let action = OpenAction {
+                entry: self.entry.clone(),
+                plan: Some(self.plan.clone()),
+                has_marker,
+            };
             match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
                 Ok(resolved) => verdict = resolved,
                 Err(_) => action.resolve_later(app, cluster),
@@ -159,14 +204,27 @@ impl Execution {
         record_verdict(app, cluster, &self.entry, &verdict).await;
         reach("concluded").await;
         if let Some(changes) = AclChange::all_of(&self.plan) {
-            context.mirror.read_again(changes.into_iter().map(|change| change.znode.path).collect()).await;
+            context
+                .mirror
+                .read_again(
+                    changes
+                        .into_iter()
+                        .map(|change| change.znode.path)
+                        .collect(),
+                )
+                .await;
         }
         Ok(verdict)
     }
 
     /// Commits the plan. For a returning item, it retries whenever the item is free.
     async fn commit_when_free(&mut self, context: &ActionContext) -> Verdict {
-        let ActionContext { app, cluster, principal, .. } = context;
+        let ActionContext {
+            app,
+            cluster,
+            principal,
+            ..
+        } = context;
         let session = open_session(&cluster.config).await?;
         if is_item_free(&context.mirror.current(), &self.plan.action).is_none() {
             return self.commit(&session, &app.audit).await;
@@ -175,10 +233,15 @@ impl Execution {
         loop {
             let revision = context.mirror.current().id;
             context.check_role()?;
-            self.permit =
-                app.authorizer.transfer_permit(principal, &self.permit, affected_paths(&self.plan))?;
+            self.permit = app.authorizer.transfer_permit(
+                principal,
+                &self.permit,
+                affected_paths(&self.plan),
+            )?;
             let verdict = self.commit(&session, &app.audit).await;
-            let Err(Failure::Refused { refusal, .. }) = &verdict else { return verdict };
+            let Err(Failure::Refused { refusal, .. }) = &verdict else {
+                return verdict;
+            };
             if !matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed)
                 || self.marker == Marker::Missing
             {
@@ -192,9 +255,13 @@ impl Execution {
 
     /// Verifies the znodes of the plan, and commits its transaction.
     async fn commit(&mut self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
-        let (plan, permit, entry, restored) = (&self.plan, &self.permit, &self.entry, &self.restored);
+        let (plan, permit, entry, restored) =
+            (&self.plan, &self.permit, &self.entry, &self.restored);
         if !permit.covers(&entry.cluster, &affected_paths(plan)) {
-            tracing::error!(audit_id = entry.audit_id, "the permit does not cover the plan");
+            tracing::error!(
+                audit_id = entry.audit_id,
+                "the permit does not cover the plan"
+            );
             let detail = "the permit is for other paths; nothing was done";
             return Err(Failure::refused(RefusalCode::Internal, detail));
         }
@@ -204,13 +271,17 @@ impl Execution {
 
         let znodes = read_znodes(session, plan).await?;
         reach("read").await;
-        let mut has_marker = commit_marker::create_parent(session).await? || self.marker == Marker::Required;
+        let mut has_marker =
+            commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
         let mut transaction = Transaction::build(session, plan, entry, restored, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
         } else {
-            audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
+            audit
+                .record_missing_marker(&entry.audit_id)
+                .await
+                .map_err(Refusal::from)?;
             self.marker = Marker::Missing;
         }
         self.save_changed(session, &znodes, audit).await?;
@@ -223,11 +294,17 @@ impl Execution {
         let mut result = session.commit(&transaction.writes).await;
 
         // Deletions in the same transaction make no room below a hard quota.
-        if let Err(CommitError::Refused { index, source: Error::QuotaExceeded | Error::NoAuth }) = result
+        if let Err(CommitError::Refused {
+            index,
+            source: Error::QuotaExceeded | Error::NoAuth,
+        }) = result
             && Some(index) == marker_index
             && self.marker == Marker::Preferred
         {
-            audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
+            audit
+                .record_missing_marker(&entry.audit_id)
+                .await
+                .map_err(Refusal::from)?;
             (self.marker, has_marker) = (Marker::Missing, false);
             transaction.pop();
             transaction.verify_again(session, plan).await?;
@@ -246,10 +323,13 @@ impl Execution {
                 })
             }
             // The marker exists, so an earlier request with the same key has already reached this point.
-            Err(CommitError::Refused { index, source: Error::NodeExists }) if Some(index) == marker_index => {
-                Err(Failure::Unknown { has_marker })
+            Err(CommitError::Refused {
+                index,
+                source: Error::NodeExists,
+            }) if Some(index) == marker_index => Err(Failure::Unknown { has_marker }),
+            Err(CommitError::Refused { index, source }) => {
+                Err(transaction.refusal(plan, index, &source))
             }
-            Err(CommitError::Refused { index, source }) => Err(transaction.refusal(plan, index, &source)),
             Err(CommitError::Failed(error)) if error.is_refusal() => Err(error.into()),
             Err(CommitError::Failed(error)) => {
                 tracing::warn!(audit_id = entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
@@ -270,7 +350,9 @@ impl Execution {
         }
         let mut snapshots = Vec::new();
         for step in &self.plan.steps {
-            let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else { continue };
+            let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else {
+                continue;
+            };
             let znode = znodes.get(path).ok_or_else(missing_identity)?;
             if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
                 snapshots.push(async move {
@@ -288,13 +370,16 @@ impl Execution {
             return Ok(());
         }
         let snapshots = pipelined(snapshots).try_collect().await?;
-        audit.save_snapshots(&self.entry.audit_id, snapshots).await.map_err(|error| match error {
-            AuditError::TooLarge(_) => {
-                let detail = format!("{error}, so it could not be restored; nothing was done");
-                Failure::refused(RefusalCode::DataTooLarge, detail)
-            }
-            error => Refusal::from(error).into(),
-        })
+        audit
+            .save_snapshots(&self.entry.audit_id, snapshots)
+            .await
+            .map_err(|error| match error {
+                AuditError::TooLarge(_) => {
+                    let detail = format!("{error}, so it could not be restored; nothing was done");
+                    Failure::refused(RefusalCode::DataTooLarge, detail)
+                }
+                error => Refusal::from(error).into(),
+            })
     }
 }
 
@@ -305,8 +390,9 @@ async fn wait_until_free(
     tried: RevisionId,
     deadline: Instant,
 ) -> Result<Plan, Refusal> {
-    let is_free =
-        |revision: &Revision| revision.id > tried && is_item_free(revision, &plan.action) != Some(false);
+    let is_free = |revision: &Revision| {
+        revision.id > tried && is_item_free(revision, &plan.action) != Some(false)
+    };
     let timeout = deadline.saturating_duration_since(Instant::now());
     let revision = context.mirror.wait_for(timeout, is_free).await;
     if timeout.is_zero() || !is_free(&revision) {
@@ -326,7 +412,9 @@ async fn wait_until_free(
 
 /// After a `revoke`, returns whether the holder has released the lock.
 async fn wait_for_revoke(context: &ActionContext, plan: &Plan) -> Option<bool> {
-    let Action::Revoke(target) = &plan.action else { return None };
+    let Action::Revoke(target) = &plan.action else {
+        return None;
+    };
     let is_gone = |revision: &Revision| !Mirror::contains(revision, &target.path, target.czxid);
     let revision = context.mirror.wait_for(REVOKE_TIMEOUT, is_gone).await;
     Some(is_gone(&revision))
@@ -340,13 +428,22 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     let is_sequential = |step: &Step| matches!(step, Step::Move { .. } | Step::Create { .. });
     if !plan.steps.iter().any(is_sequential) {
         // Only items that return to the head of their queue can be taken this fast.
-        return plan.deleted_znodes().any(|znode| znode.path.parent() == created.parent());
+        return plan
+            .deleted_znodes()
+            .any(|znode| znode.path.parent() == created.parent());
     }
     // Sequence numbers count the children that a directory has had.
-    let number = created.name().get(created.name().len().saturating_sub(10)..).unwrap_or_default();
-    let directory = created.parent().and_then(|directory| revision.tree.get(&directory));
+    let number = created
+        .name()
+        .get(created.name().len().saturating_sub(10)..)
+        .unwrap_or_default();
+    let directory = created
+        .parent()
+        .and_then(|directory| revision.tree.get(&directory));
     directory.is_some_and(|directory| {
-        number.parse().is_ok_and(|number| directory.stat().children_created() > number)
+        number
+            .parse()
+            .is_ok_and(|number| directory.stat().children_created() > number)
     })
 }
 
@@ -363,7 +460,11 @@ impl OpenAction {
         let (app, cluster) = (app.clone(), cluster.clone());
         app.tasks.clone().spawn(async move {
             // If the server stops, it continues after the next start.
-            if let Some(verdict) = app.stop.run_until_cancelled(self.resolve(&cluster.config)).await {
+            if let Some(verdict) = app
+                .stop
+                .run_until_cancelled(self.resolve(&cluster.config))
+                .await
+            {
                 record_verdict(&app, &cluster, &self.entry, &verdict).await;
             }
         });
@@ -389,11 +490,20 @@ impl OpenAction {
             return resolve_acls(&session, &changes).await;
         }
         if self.has_marker {
-            let was_committed = commit_marker::was_committed(&session, &self.entry.audit_id).await?;
-            return Ok(if was_committed { Ok(Commit::default()) } else { Err(Failure::not_committed()) });
+            let was_committed =
+                commit_marker::was_committed(&session, &self.entry.audit_id).await?;
+            return Ok(if was_committed {
+                Ok(Commit::default())
+            } else {
+                Err(Failure::not_committed())
+            });
         }
         // A transaction deletes all of its znodes or none.
-        let Some(plan) = self.plan.as_ref().filter(|plan| plan.deleted_znodes().next().is_some()) else {
+        let Some(plan) = self
+            .plan
+            .as_ref()
+            .filter(|plan| plan.deleted_znodes().next().is_some())
+        else {
             return Ok(Err(Failure::Undecidable));
         };
         session.sync().await?;
@@ -410,12 +520,20 @@ impl OpenAction {
                 return Ok(Err(Failure::refused(RefusalCode::Unreachable, detail)));
             }
         }
-        Ok(Ok(Commit { warning: Some(LIKELY_OUTCOME.to_owned()), ..Commit::default() }))
+        Ok(Ok(Commit {
+            warning: Some(LIKELY_OUTCOME.to_owned()),
+            ..Commit::default()
+        }))
     }
 }
 
 /// Records how an execution ended in the audit log, the journal and the metrics.
-async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry, verdict: &Verdict) {
+async fn record_verdict(
+    app: &App,
+    cluster: &MirroredCluster,
+    entry: &AuditEntry,
+    verdict: &Verdict,
+) {
     let (outcome, detail, created) = match verdict {
         Ok(commit) => {
             let gone = commit.gone.map(|gone| match gone {
@@ -427,23 +545,31 @@ async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry
         }
         Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.detail.clone()), None),
         Err(Failure::Unknown { .. }) => {
-            let detail = "the outcome is not known yet; see the next entry of this action".to_owned();
+            let detail =
+                "the outcome is not known yet; see the next entry of this action".to_owned();
             ("unknown", Some(detail), None)
         }
         Err(Failure::Undecidable) => ("unknown", Some(UNKNOWABLE_OUTCOME.to_owned()), None),
     };
     app.metrics.count_action(entry, outcome);
     let note = describe_action(entry, outcome);
-    let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
+    let path = entry
+        .path
+        .as_deref()
+        .and_then(|path| ZnodePath::parse(path).ok());
     cluster.record_action(path, note);
     let recorded = async {
         if let Ok(Commit { skipped, .. }) = verdict
             && !skipped.is_empty()
         {
             let skipped = skipped.iter().map(|(path, _)| path).collect();
-            app.audit.discard_snapshots(&entry.audit_id, &skipped).await?;
+            app.audit
+                .discard_snapshots(&entry.audit_id, &skipped)
+                .await?;
         }
-        app.audit.record_outcome(entry, outcome, detail, created).await
+        app.audit
+            .record_outcome(entry, outcome, detail, created)
+            .await
     };
     if let Err(error) = recorded.await {
         tracing::error!(audit_id = entry.audit_id, error = %error_chain(&error), "an outcome is not in the audit log");
@@ -467,11 +593,19 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             );
             continue;
         };
-        let plan = intent.plan.clone().and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+        let plan = intent
+            .plan
+            .clone()
+            .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
         // Old markers may have been deleted.
         let has_marker = intent.detail.as_deref() != Some(NO_MARKER_DETAIL)
             && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
-        OpenAction { entry: intent, plan, has_marker }.resolve_later(app, cluster);
+        OpenAction {
+            entry: intent,
+            plan,
+            has_marker,
+        }
+        .resolve_later(app, cluster);
     }
     Ok(())
 }

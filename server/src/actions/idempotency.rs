@@ -46,19 +46,29 @@ impl IdempotencyKeys {
         let mut state = self.state.lock();
         match state.requests.get(key) {
             None => {
-                state.requests.insert(key.to_owned(), KnownRequest { plan: plan.to_owned(), result: None });
-                Ok(KeyStatus::New(Attempt { keys: self, key: key.to_owned() }))
+                state.requests.insert(
+                    key.to_owned(),
+                    KnownRequest {
+                        plan: plan.to_owned(),
+                        result: None,
+                    },
+                );
+                Ok(KeyStatus::New(Attempt {
+                    keys: self,
+                    key: key.to_owned(),
+                }))
             }
             Some(request) if request.plan != plan => {
-                let detail = "this `idempotency_key` was already used for another plan; choose a new one";
+                let detail =
+                    "this `idempotency_key` was already used for another plan; choose a new one";
                 Err(Refusal::new(RefusalCode::BadRequest, detail))
             }
-            Some(KnownRequest { result: Some(result), .. }) => {
-                Ok(KeyStatus::Finished(Box::new(result.clone())))
-            }
+            Some(KnownRequest {
+                result: Some(result),
+                ..
+            }) => Ok(KeyStatus::Finished(Box::new(result.clone()))),
             Some(_) => {
-                let detail =
-                    "the request with this `idempotency_key` is still running; repeat it to get the result";
+                let detail = "the request with this `idempotency_key` is still running; repeat it to get the result";
                 Err(Refusal::new(RefusalCode::Running, detail))
             }
         }
@@ -83,7 +93,11 @@ impl Attempt<'_> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         let mut state = self.keys.state.lock();
-        if state.requests.get(&self.key).is_some_and(|request| request.result.is_none()) {
+        if state
+            .requests
+            .get(&self.key)
+            .is_some_and(|request| request.result.is_none())
+        {
             state.requests.remove(&self.key);
         }
     }
@@ -98,10 +112,14 @@ mod tests {
     #[test]
     fn idempotency_key_executes_once_unless_abandoned() {
         let keys = IdempotencyKeys::default();
-        let Ok(KeyStatus::New(first)) = keys.begin("k", "p") else { panic!("a new key") };
+        let Ok(KeyStatus::New(first)) = keys.begin("k", "p") else {
+            panic!("a new key")
+        };
         assert_eq!(keys.begin("k", "p").unwrap_err().code, RefusalCode::Running);
         drop(first);
-        let Ok(KeyStatus::New(second)) = keys.begin("k", "p") else { panic!("an abandoned key") };
+        let Ok(KeyStatus::New(second)) = keys.begin("k", "p") else {
+            panic!("an abandoned key")
+        };
         let result = ExecutionResult {
             outcome: Outcome::Done,
             refusal: None,
@@ -112,6 +130,9 @@ mod tests {
         };
         second.finish(result.clone());
         assert!(matches!(keys.begin("k", "p"), Ok(KeyStatus::Finished(known)) if *known == result));
-        assert_eq!(keys.begin("k", "q").unwrap_err().code, RefusalCode::BadRequest);
+        assert_eq!(
+            keys.begin("k", "q").unwrap_err().code,
+            RefusalCode::BadRequest
+        );
     }
 }

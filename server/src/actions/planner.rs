@@ -5,11 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_model::{
-    Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, unchecked_locks, views,
+    Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, unchecked_locks,
+    views,
 };
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::api::AuditIdentity;
-use zooscope_protocol::{Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, View, ZnodePath};
+use zooscope_protocol::{
+    Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, View, ZnodePath,
+};
 
 use super::acl::{acl_changed, hash_passwords};
 use super::{ActionContext, check_live};
@@ -30,7 +33,9 @@ impl ActionContext {
         match action {
             Action::Revoke(target) | Action::Cure(target) => {
                 if let Some(path) = views::lock_around(&self.mirror.current(), &target.path) {
-                    self.cluster.refresh_session_info(&View::Lock { path }).await;
+                    self.cluster
+                        .refresh_session_info(&View::Lock { path })
+                        .await;
                 }
             }
             Action::Release(_) | Action::Evict(_) => self.refresh_lock_watches(action).await,
@@ -52,7 +57,11 @@ impl ActionContext {
         let deadline = Instant::now() + HOLDER_CHECK_TIMEOUT;
         let oldest = clock::ago(session_info::WATCHES_INTERVAL);
         let reported_at = |revision: &Revision, lock: &ZnodePath| {
-            revision.session_report.watches.get(lock).map(|watches| watches.at)
+            revision
+                .session_report
+                .watches
+                .get(lock)
+                .map(|watches| watches.at)
         };
         let mut revision = self.mirror.current();
         loop {
@@ -61,10 +70,21 @@ impl ActionContext {
             if locks.is_empty() || remaining.is_zero() || !revision.info.status.allows_actions() {
                 return;
             }
-            let last = locks.iter().filter_map(|lock| reported_at(&revision, lock)).max().unwrap_or_default();
-            self.cluster.session_info.request_watches(&locks, Timestamp(last.0 + 1), Instant::now());
-            let are_newer =
-                |revision: &Revision| locks.iter().all(|lock| reported_at(revision, lock) > Some(last));
+            let last = locks
+                .iter()
+                .filter_map(|lock| reported_at(&revision, lock))
+                .max()
+                .unwrap_or_default();
+            self.cluster.session_info.request_watches(
+                &locks,
+                Timestamp(last.0 + 1),
+                Instant::now(),
+            );
+            let are_newer = |revision: &Revision| {
+                locks
+                    .iter()
+                    .all(|lock| reported_at(revision, lock) > Some(last))
+            };
             revision = self.mirror.wait_for(remaining, are_newer).await;
         }
     }
@@ -72,7 +92,11 @@ impl ActionContext {
     /// Asks the servers who watches the znodes that an action changes. The plan mentions these watches.
     pub(super) async fn refresh_watchers(&self, action: &Action) {
         if let Action::SetData(SetData { target, .. }) | Action::DeleteTree(target) = action {
-            self.cluster.refresh_session_info(&View::Lock { path: target.path.clone() }).await;
+            self.cluster
+                .refresh_session_info(&View::Lock {
+                    path: target.path.clone(),
+                })
+                .await;
         }
     }
 
@@ -83,12 +107,21 @@ impl ActionContext {
         Ok(revision)
     }
 
-    pub(super) async fn make_plan(&self, revision: &Revision, action: &Action) -> Result<Plan, Refusal> {
+    pub(super) async fn make_plan(
+        &self,
+        revision: &Revision,
+        action: &Action,
+    ) -> Result<Plan, Refusal> {
         let plan = match action {
             Action::Restore(restore) => self.make_restore_plan(revision, action, restore).await?,
             _ => plan_following(revision, self.name(), action)?,
         };
-        if let [Step::SetAcl { path, acl_version, .. }] = plan.steps.as_slice() {
+        if let [
+            Step::SetAcl {
+                path, acl_version, ..
+            },
+        ] = plan.steps.as_slice()
+        {
             self.check_acl_version(path, *acl_version).await?;
         }
         Ok(plan)
@@ -110,12 +143,24 @@ impl ActionContext {
             acl_version: snapshot.stat.aversion,
             acl: snapshot.acl.clone(),
         });
-        plan_restore(revision, self.name(), action, restoration, &saved.collect::<Vec<_>>())
+        plan_restore(
+            revision,
+            self.name(),
+            action,
+            restoration,
+            &saved.collect::<Vec<_>>(),
+        )
     }
 
     /// Refuses to replace an ACL that has changed. The mirror may not know, because a changed ACL fires no watch.
-    pub(super) async fn check_acl_version(&self, path: &ZnodePath, acl_version: i32) -> Result<(), Refusal> {
-        let Some(session) = self.mirror.session() else { return Ok(()) };
+    pub(super) async fn check_acl_version(
+        &self,
+        path: &ZnodePath,
+        acl_version: i32,
+    ) -> Result<(), Refusal> {
+        let Some(session) = self.mirror.session() else {
+            return Ok(());
+        };
         match session.stat(path).await {
             Ok(Some(stat)) if stat.aversion != acl_version => {
                 self.mirror.read_again(vec![path.clone()]).await;
@@ -127,17 +172,27 @@ impl ActionContext {
     }
 
     /// Replaces `now` by the current time, and sets the directory for dead letters from the configuration.
-    pub(super) fn resolve_defaults(&self, revision: &Revision, action: &Action) -> Result<Action, Refusal> {
+    pub(super) fn resolve_defaults(
+        &self,
+        revision: &Revision,
+        action: &Action,
+    ) -> Result<Action, Refusal> {
         Ok(match action.clone() {
-            Action::Requeue(requeue) => {
-                Action::Requeue(Requeue { not_before: requeue.not_before.map(resolve_due), ..requeue })
-            }
+            Action::Requeue(requeue) => Action::Requeue(Requeue {
+                not_before: requeue.not_before.map(resolve_due),
+                ..requeue
+            }),
             Action::Put(put) => {
                 // In a delay queue, the name of each item contains a time.
-                let is_delay_queue =
-                    views::queue(revision, &put.queue).is_some_and(|queue| queue.kind == QueueKind::Delay);
-                let not_before = put.not_before.or_else(|| is_delay_queue.then_some(Due::Now));
-                Action::Put(Put { not_before: not_before.map(resolve_due), ..put })
+                let is_delay_queue = views::queue(revision, &put.queue)
+                    .is_some_and(|queue| queue.kind == QueueKind::Delay);
+                let not_before = put
+                    .not_before
+                    .or_else(|| is_delay_queue.then_some(Due::Now));
+                Action::Put(Put {
+                    not_before: not_before.map(resolve_due),
+                    ..put
+                })
             }
             Action::DeadLetter(dead_letter) => {
                 let configured = containing_queue(revision, &dead_letter.target.path)
@@ -146,11 +201,15 @@ impl ActionContext {
                     let detail = "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`";
                     return Err(Refusal::new(RefusalCode::BadRequest, detail));
                 }
-                Action::DeadLetter(DeadLetter { to: configured, ..dead_letter })
+                Action::DeadLetter(DeadLetter {
+                    to: configured,
+                    ..dead_letter
+                })
             }
-            Action::SetAcl(set_acl) => {
-                Action::SetAcl(SetAcl { acl: hash_passwords(set_acl.acl)?, ..set_acl })
-            }
+            Action::SetAcl(set_acl) => Action::SetAcl(SetAcl {
+                acl: hash_passwords(set_acl.acl)?,
+                ..set_acl
+            }),
             Action::Batch(batch) => {
                 let resolve = |action: &Action| match action {
                     Action::Batch(_) => {
@@ -159,7 +218,11 @@ impl ActionContext {
                     }
                     action => self.resolve_defaults(revision, action),
                 };
-                let actions = batch.actions.iter().map(resolve).collect::<Result<_, _>>()?;
+                let actions = batch
+                    .actions
+                    .iter()
+                    .map(resolve)
+                    .collect::<Result<_, _>>()?;
                 Action::Batch(Batch { actions })
             }
             other => other,
@@ -174,12 +237,25 @@ impl ActionContext {
         let audit = &self.app.audit;
         let refusal = |detail: &str| Refusal::new(RefusalCode::NothingKept, detail);
         let action = audit.action(&restore.audit_id).await?;
-        let action = action.ok_or_else(|| refusal("the audit log has no action with this `audit_id`"))?;
-        if action.lines.iter().any(|entry| entry.cluster != self.name()) {
-            return Err(refusal("this action was done in another cluster; restore it there"));
+        let action =
+            action.ok_or_else(|| refusal("the audit log has no action with this `audit_id`"))?;
+        if action
+            .lines
+            .iter()
+            .any(|entry| entry.cluster != self.name())
+        {
+            return Err(refusal(
+                "this action was done in another cluster; restore it there",
+            ));
         }
-        if !action.lines.iter().any(|entry| entry.outcome.as_deref() == Some("done")) {
-            return Err(refusal("this action was not done, so there is nothing to restore"));
+        if !action
+            .lines
+            .iter()
+            .any(|entry| entry.outcome.as_deref() == Some("done"))
+        {
+            return Err(refusal(
+                "this action was not done, so there is nothing to restore",
+            ));
         }
         let mut snapshots = audit.snapshots(&restore.audit_id).await?;
         snapshots.sort_by(|a, b| a.path.cmp(&b.path));
@@ -203,17 +279,24 @@ impl ActionContext {
             ..Filter::default()
         };
         let restores = audit.page(filter, MAX_RESTORES_SCANNED).await?;
-        let is_same =
-            |znode: AuditIdentity| (znode.czxid, znode.version) == (first.stat.czxid, first.stat.version);
+        let is_same = |znode: AuditIdentity| {
+            (znode.czxid, znode.version) == (first.stat.czxid, first.stat.version)
+        };
         let mut seen = BTreeSet::new();
         // The newest entry of each restore comes first, and has its outcome.
-        for entry in restores.items.iter().filter(|entry| entry.identity.is_some_and(is_same)) {
+        for entry in restores
+            .items
+            .iter()
+            .filter(|entry| entry.identity.is_some_and(is_same))
+        {
             if !seen.insert(&entry.audit_id) {
                 continue;
             }
             match entry.outcome.as_deref() {
                 Some("refused" | "denied") => {}
-                Some("done") => return Err(refusal("this was already restored; see the audit log")),
+                Some("done") => {
+                    return Err(refusal("this was already restored; see the audit log"));
+                }
                 _ => {
                     return Err(refusal(
                         "this is being restored right now, or the outcome is not known yet; see the audit log",
@@ -234,5 +317,8 @@ fn containing_queue(revision: &Revision, item: &ZnodePath) -> Option<ZnodePath> 
     // Some queues have their items in a directory `entries`.
     let outer = directory.parent().filter(|_| directory.name() == "entries");
     let is_queue = |path: &ZnodePath| views::queue(revision, path).is_some();
-    [outer, Some(directory)].into_iter().flatten().find(is_queue)
+    [outer, Some(directory)]
+        .into_iter()
+        .flatten()
+        .find(is_queue)
 }

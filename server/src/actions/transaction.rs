@@ -37,7 +37,10 @@ pub(super) struct Commit {
 #[derive(Debug)]
 pub(super) enum Failure {
     /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
-    Refused { refusal: Refusal, path: Option<ZnodePath> },
+    Refused {
+        refusal: Refusal,
+        path: Option<ZnodePath>,
+    },
     /// The connection was lost, so the outcome is not known yet.
     Unknown { has_marker: bool },
     /// The outcome will never be known.
@@ -48,7 +51,11 @@ impl Commit {
     /// A note about a partial or uncertain result.
     pub(super) fn caveat(&self) -> Option<String> {
         let skipped = self.skipped.first().map(|(path, refusal)| {
-            format!("skipped znodes: {}; the first is `{path}`: {}", self.skipped.len(), refusal.detail)
+            format!(
+                "skipped znodes: {}; the first is `{path}`: {}",
+                self.skipped.len(),
+                refusal.detail
+            )
         });
         self.warning.clone().or(skipped)
     }
@@ -68,7 +75,10 @@ impl Failure {
 
     pub(super) fn with_path(self, path: &ZnodePath) -> Self {
         match self {
-            Self::Refused { refusal, .. } => Self::Refused { refusal, path: Some(path.clone()) },
+            Self::Refused { refusal, .. } => Self::Refused {
+                refusal,
+                path: Some(path.clone()),
+            },
             other => other,
         }
     }
@@ -76,7 +86,10 @@ impl Failure {
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
-        Self::Refused { refusal, path: None }
+        Self::Refused {
+            refusal,
+            path: None,
+        }
     }
 }
 
@@ -88,11 +101,18 @@ impl From<Error> for Failure {
         }
 
         let (code, reason) = match error {
-            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists".to_owned()),
-            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment".to_owned()),
-            Error::NoAuth => {
-                (RefusalCode::NoAuth, "the ACL does not allow the console to do this".to_owned())
-            }
+            Error::NoNode => (
+                RefusalCode::Changed,
+                "the znode no longer exists".to_owned(),
+            ),
+            Error::BadVersion => (
+                RefusalCode::Changed,
+                "the znode changed at the last moment".to_owned(),
+            ),
+            Error::NoAuth => (
+                RefusalCode::NoAuth,
+                "the ACL does not allow the console to do this".to_owned(),
+            ),
             error => (error.refusal_code(), error.to_string()),
         };
         Refusal::new(code, format!("{reason}; nothing was done")).into()
@@ -110,12 +130,25 @@ pub(super) struct VerifiedZnode {
 pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
 
 /// Reads the planned znodes. Fails if one has changed.
-pub(super) async fn read_znodes(session: &SessionHandle, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
+pub(super) async fn read_znodes(
+    session: &SessionHandle,
+    plan: &Plan,
+) -> Result<VerifiedZnodes, Failure> {
     let reads = plan.identities.iter().map(|expected| async move {
         let path = &expected.path;
-        let (data, stat) = session.data(path).await.map_err(|error| read_failure(path, error))?;
+        let (data, stat) = session
+            .data(path)
+            .await
+            .map_err(|error| read_failure(path, error))?;
         verify_identity(expected, &stat, expected.version)?;
-        Ok((path.clone(), VerifiedZnode { expected: expected.clone(), data, stat }))
+        Ok((
+            path.clone(),
+            VerifiedZnode {
+                expected: expected.clone(),
+                data,
+                stat,
+            },
+        ))
     });
     pipelined(reads.collect()).try_collect().await
 }
@@ -131,13 +164,18 @@ fn read_failure(path: &ZnodePath, error: Error) -> Failure {
     Failure::refused(RefusalCode::NoAuth, detail).with_path(path)
 }
 
-pub(super) fn verify_identity(znode: &ExpectedZnode, stat: &Stat, version: i32) -> Result<(), Failure> {
+pub(super) fn verify_identity(
+    znode: &ExpectedZnode,
+    stat: &Stat,
+    version: i32,
+) -> Result<(), Failure> {
     if stat.czxid == znode.czxid && stat.owner() == znode.session && stat.version == version {
         return Ok(());
     }
     let path = &znode.path;
-    let detail =
-        format!("`{path}` has changed since the plan (another czxid, owner or version); nothing was done");
+    let detail = format!(
+        "`{path}` has changed since the plan (another czxid, owner or version); nothing was done"
+    );
     Err(Failure::refused(RefusalCode::Changed, detail).with_path(path))
 }
 
@@ -168,7 +206,9 @@ impl Transaction {
         let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
         let verified = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
         let snapshot = |path: &ZnodePath, hash: &str| {
-            let found = restored.iter().find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
+            let found = restored
+                .iter()
+                .find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
             found.ok_or_else(missing_identity)
         };
         let (mut checks, mut body, mut unlock) = (Vec::new(), Vec::new(), Vec::new());
@@ -177,8 +217,12 @@ impl Transaction {
         for (index, step) in plan.steps.iter().enumerate() {
             let mut push = |write| body.push((write, index));
             match step {
-                Step::Pin { path, czxid } => checks.push((pin(session, path, *czxid).await?, index)),
-                Step::Check { path, version } => checks.push((Write::Check(path.clone(), *version), index)),
+                Step::Pin { path, czxid } => {
+                    checks.push((pin(session, path, *czxid).await?, index))
+                }
+                Step::Check { path, version } => {
+                    checks.push((Write::Check(path.clone(), *version), index))
+                }
                 Step::Touch { path, version } => {
                     let znode = verified(path)?;
                     let stat = session.set_data(path, &znode.data, *version).await;
@@ -187,10 +231,17 @@ impl Transaction {
                     touched.insert(path.clone(), stat.version);
                 }
                 Step::Delete { path, version } => {
-                    push(Write::Delete(path.clone(), touched.get(path).copied().unwrap_or(*version)));
+                    push(Write::Delete(
+                        path.clone(),
+                        touched.get(path).copied().unwrap_or(*version),
+                    ));
                 }
                 Step::RequestRelease { path, version } => {
-                    push(Write::Data(path.clone(), *version, Step::REVOKE_MESSAGE.as_bytes().to_vec()));
+                    push(Write::Data(
+                        path.clone(),
+                        *version,
+                        Step::REVOKE_MESSAGE.as_bytes().to_vec(),
+                    ));
                 }
                 Step::TryLock { path } => {
                     push(create(path, Vec::new(), None, CreateMode::Persistent));
@@ -199,49 +250,94 @@ impl Transaction {
                 Step::Move { from, prefix } => {
                     let znode = verified(from)?;
                     push(Write::Delete(from.clone(), znode.expected.version));
-                    push(create(prefix, znode.data.clone(), Some(acl(from)?), CreateMode::Sequential));
+                    push(create(
+                        prefix,
+                        znode.data.clone(),
+                        Some(acl(from)?),
+                        CreateMode::Sequential,
+                    ));
                 }
                 Step::Rename { from, path } => {
                     let znode = verified(from)?;
                     push(Write::Delete(from.clone(), znode.expected.version));
-                    push(create(path, znode.data.clone(), Some(acl(from)?), CreateMode::Persistent));
+                    push(create(
+                        path,
+                        znode.data.clone(),
+                        Some(acl(from)?),
+                        CreateMode::Persistent,
+                    ));
                 }
                 Step::CreateDirectory { path, acl_of } => {
                     let exists = session.exists(path).await?;
                     if !exists && directories.insert(path) {
-                        push(create(path, Vec::new(), Some(acl(acl_of)?), CreateMode::Persistent));
+                        push(create(
+                            path,
+                            Vec::new(),
+                            Some(acl(acl_of)?),
+                            CreateMode::Persistent,
+                        ));
                     }
                 }
-                Step::CreateOrigin { path, of, queue, prefix } => {
+                Step::CreateOrigin {
+                    path,
+                    of,
+                    queue,
+                    prefix,
+                } => {
                     let origin = dead_letter_origin(entry, verified(of)?, queue, prefix)?;
                     push(create(path, origin, Some(acl(of)?), CreateMode::Persistent));
                 }
-                Step::Create { prefix, data, acl_of, mode } => {
+                Step::Create {
+                    prefix,
+                    data,
+                    acl_of,
+                    mode,
+                } => {
                     push(create(prefix, data.0.clone(), Some(acl(acl_of)?), *mode));
                 }
-                Step::SetData { path, version, sha256: expected, .. } => {
+                Step::SetData {
+                    path,
+                    version,
+                    sha256: expected,
+                    ..
+                } => {
                     let data = match &plan.action {
-                        Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == *expected => {
+                        Action::SetData(SetData { data, .. })
+                            if sha256_hex(&data.0) == *expected =>
+                        {
                             data.0.clone()
                         }
                         _ => snapshot(path, expected)?.data.clone(),
                     };
                     if verified(path)?.data == data {
-                        let detail = format!("`{path}` already has this data, so nothing was written");
+                        let detail =
+                            format!("`{path}` already has this data, so nothing was written");
                         return Err(Failure::refused(RefusalCode::SameData, detail));
                     }
                     push(Write::Data(path.clone(), *version, data));
                 }
                 // These are separate requests.
                 Step::SetAcl { .. } => return Err(missing_identity()),
-                Step::Recreate { path, sha256: expected, .. } => {
+                Step::Recreate {
+                    path,
+                    sha256: expected,
+                    ..
+                } => {
                     let ZnodeSnapshot { data, acl, .. } = snapshot(path, expected)?;
                     check_acl_complete(acl, path)?;
-                    push(create(path, data.clone(), Some(acl.clone()), CreateMode::Persistent));
+                    push(create(
+                        path,
+                        data.clone(),
+                        Some(acl.clone()),
+                        CreateMode::Persistent,
+                    ));
                 }
             }
         }
-        let mut transaction = Self { touched, ..Self::default() };
+        let mut transaction = Self {
+            touched,
+            ..Self::default()
+        };
         for (write, index) in checks.into_iter().chain(body).chain(unlock) {
             transaction.push(write, Some(index));
         }
@@ -259,11 +355,25 @@ impl Transaction {
         self.steps.pop();
     }
 
-    pub(super) async fn verify_again(&self, session: &SessionHandle, plan: &Plan) -> Result<(), Failure> {
+    pub(super) async fn verify_again(
+        &self,
+        session: &SessionHandle,
+        plan: &Plan,
+    ) -> Result<(), Failure> {
         let checks = plan.identities.iter().map(|znode| async move {
-            let stat = session.stat(&znode.path).await.and_then(|stat| stat.ok_or(Error::NoNode));
+            let stat = session
+                .stat(&znode.path)
+                .await
+                .and_then(|stat| stat.ok_or(Error::NoNode));
             let stat = stat.map_err(|error| read_failure(&znode.path, error))?;
-            verify_identity(znode, &stat, self.touched.get(&znode.path).copied().unwrap_or(znode.version))
+            verify_identity(
+                znode,
+                &stat,
+                self.touched
+                    .get(&znode.path)
+                    .copied()
+                    .unwrap_or(znode.version),
+            )
         });
         pipelined(checks.collect()).try_collect().await
     }
@@ -273,9 +383,13 @@ impl Transaction {
     }
 
     /// Maps each moved item to its new path, and each new item to itself. `created` are the paths of all created znodes.
-    pub(super) fn created_paths(&self, plan: &Plan, created: Vec<ZnodePath>) -> Vec<(ZnodePath, ZnodePath)> {
-        let creating =
-            (0..self.writes.len()).filter(|index| matches!(self.writes[*index], Write::Create { .. }));
+    pub(super) fn created_paths(
+        &self,
+        plan: &Plan,
+        created: Vec<ZnodePath>,
+    ) -> Vec<(ZnodePath, ZnodePath)> {
+        let creating = (0..self.writes.len())
+            .filter(|index| matches!(self.writes[*index], Write::Create { .. }));
         creating
             .zip(created)
             .filter_map(|(index, new)| match self.step_of(plan, index)? {
@@ -308,7 +422,12 @@ impl Transaction {
 }
 
 fn create(path: &ZnodePath, data: Vec<u8>, acl: Option<Vec<AclEntry>>, mode: CreateMode) -> Write {
-    Write::Create { path: path.clone(), data, acl, mode }
+    Write::Create {
+        path: path.clone(),
+        data,
+        acl,
+        mode,
+    }
 }
 
 /// Reads the ACLs that new znodes take over from existing ones.
@@ -331,8 +450,14 @@ async fn read_acls(
     pipelined(reads.collect()).try_collect().await
 }
 
-pub(super) async fn read_acl(session: &SessionHandle, path: &ZnodePath) -> Result<Vec<AclEntry>, Failure> {
-    session.acl(path).await.map_err(|error| Failure::from(error).with_path(path))
+pub(super) async fn read_acl(
+    session: &SessionHandle,
+    path: &ZnodePath,
+) -> Result<Vec<AclEntry>, Failure> {
+    session
+        .acl(path)
+        .await
+        .map_err(|error| Failure::from(error).with_path(path))
 }
 
 /// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
@@ -375,9 +500,16 @@ fn dead_letter_origin(
         let length = origin.reason.chars().count();
         if length <= 2 {
             let detail = "the path of the item is too long; nothing was done";
-            return Err(Failure::refused(RefusalCode::DataTooLarge, detail).with_path(&item.expected.path));
+            return Err(
+                Failure::refused(RefusalCode::DataTooLarge, detail).with_path(&item.expected.path)
+            );
         }
-        origin.reason = origin.reason.chars().take(length / 2).chain(['…']).collect();
+        origin.reason = origin
+            .reason
+            .chars()
+            .take(length / 2)
+            .chain(['…'])
+            .collect();
     }
 }
 
@@ -387,7 +519,8 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
     for _ in 0..5 {
         let (data, stat) = session.data(path).await?;
         if stat.czxid != czxid {
-            let detail = format!("`{path}` was deleted and created again since the plan; nothing was done");
+            let detail =
+                format!("`{path}` was deleted and created again since the plan; nothing was done");
             return Err(Failure::refused(RefusalCode::Changed, detail));
         }
         match session.set_data(path, &data, stat.version).await {
@@ -418,7 +551,11 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
         | Step::SetData { path, .. }
         | Step::SetAcl { path, .. } => path,
         Step::TryLock { path } => {
-            &plan.identities.iter().find(|znode| znode.path.name() == path.name())?.path
+            &plan
+                .identities
+                .iter()
+                .find(|znode| znode.path.name() == path.name())?
+                .path
         }
         _ => return None,
     };
@@ -426,8 +563,10 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
 }
 
 fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
-    let (Write::Check(path, _) | Write::Delete(path, _) | Write::Data(path, ..) | Write::Create { path, .. }) =
-        write;
+    let (Write::Check(path, _)
+    | Write::Delete(path, _)
+    | Write::Data(path, ..)
+    | Write::Create { path, .. }) = write;
     let (code, reason) = match (write, error) {
         (Write::Create { .. }, Error::NodeExists) if matches!(step, Some(Step::TryLock { .. })) => {
             (RefusalCode::Taken, format!("a consumer has taken the item (`{path}` exists)"))

@@ -18,7 +18,9 @@ const KIND: &str = "archive";
 /// log. Blocks.
 pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf>, AuditError> {
     let mut writer = store.writer.lock();
-    let Some((seq, hash)) = last_archivable(&writer, before).map_err(store.database_error("read"))? else {
+    let Some((seq, hash)) =
+        last_archivable(&writer, before).map_err(store.database_error("read"))?
+    else {
         return Ok(None);
     };
     let name = format!("audit-{seq}.db");
@@ -40,9 +42,18 @@ fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Resu
     let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND NOT EXISTS (
                     SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
                     AND phase = 'outcome' AND (outcome <> 'unknown' OR intent.plan IS NULL) AND (?1 IS NULL OR seq < ?1))";
-    let first_open: Option<i64> = connection.query_row(first_open, [first_new], |row| row.get(0))?;
-    let end = first_new.into_iter().chain(first_open).min().unwrap_or(i64::MAX);
-    query_link(connection, "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1", [end])
+    let first_open: Option<i64> =
+        connection.query_row(first_open, [first_new], |row| row.get(0))?;
+    let end = first_new
+        .into_iter()
+        .chain(first_open)
+        .min()
+        .unwrap_or(i64::MAX);
+    query_link(
+        connection,
+        "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1",
+        [end],
+    )
 }
 
 fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> {
@@ -58,7 +69,10 @@ fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> 
             ),
             [seq],
         )?;
-        transaction.execute("INSERT INTO archive.image SELECT * FROM main.image WHERE line <= ?", [seq])?;
+        transaction.execute(
+            "INSERT INTO archive.image SELECT * FROM main.image WHERE line <= ?",
+            [seq],
+        )?;
         transaction.execute("INSERT INTO archive.anchor SELECT * FROM main.anchor", [])?;
         transaction.commit()
     })();
@@ -66,7 +80,12 @@ fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> 
     copied
 }
 
-fn remove_archived(connection: &mut Connection, seq: u64, hash: &Hash, name: &str) -> rusqlite::Result<()> {
+fn remove_archived(
+    connection: &mut Connection,
+    seq: u64,
+    hash: &Hash,
+    name: &str,
+) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let (newest, previous) = last_entry(&transaction)?;
     let entry = AuditEntry {
@@ -78,7 +97,10 @@ fn remove_archived(connection: &mut Connection, seq: u64, hash: &Hash, name: &st
     };
     insert_entry(&transaction, &entry, None, &previous)?;
     let seq = seq.cast_signed();
-    transaction.execute("INSERT INTO anchor (seq, hash, file) VALUES (?, ?, ?)", params![seq, hash, name])?;
+    transaction.execute(
+        "INSERT INTO anchor (seq, hash, file) VALUES (?, ?, ?)",
+        params![seq, hash, name],
+    )?;
     transaction.execute("DELETE FROM image WHERE line <= ?", [seq])?;
     transaction.execute("DELETE FROM log WHERE seq <= ?", [seq])?;
     transaction.commit()
@@ -86,15 +108,26 @@ fn remove_archived(connection: &mut Connection, seq: u64, hash: &Hash, name: &st
 
 /// Logs contain this text, so it must not change.
 fn archive_detail(seq: u64, hash: &Hash, name: &str) -> String {
-    format!("entries up to {seq}, whose hash is {}, are in `{name}`", hex::encode(hash))
+    format!(
+        "entries up to {seq}, whose hash is {}, are in `{name}`",
+        hex::encode(hash)
+    )
 }
 
 /// Whether an entry confirms an anchor.
-pub(super) fn is_recorded(connection: &Connection, seq: u64, hash: &Hash) -> rusqlite::Result<bool> {
+pub(super) fn is_recorded(
+    connection: &Connection,
+    seq: u64,
+    hash: &Hash,
+) -> rusqlite::Result<bool> {
     let name = "SELECT file FROM anchor WHERE seq = ?";
     let name: String = connection.query_row(name, [seq.cast_signed()], |row| row.get(0))?;
     let exists = "SELECT EXISTS (SELECT 1 FROM log WHERE kind = ? AND detail = ?)";
-    connection.query_row(exists, params![KIND, archive_detail(seq, hash, &name)], |row| row.get(0))
+    connection.query_row(
+        exists,
+        params![KIND, archive_detail(seq, hash, &name)],
+        |row| row.get(0),
+    )
 }
 
 #[cfg(test)]
@@ -105,14 +138,23 @@ mod tests {
 
     fn entry(at: i64, id: &str, phase: AuditPhase) -> AuditEntry {
         let outcome = (phase == AuditPhase::Outcome).then(|| "done".to_owned());
-        AuditEntry { at: Timestamp(at), phase, outcome, ..new_action(Author::console(), id, "release") }
+        AuditEntry {
+            at: Timestamp(at),
+            phase,
+            outcome,
+            ..new_action(Author::console(), id, "release")
+        }
     }
 
     fn filled_store(folder: &Path) -> Store {
         let store = Store::open(folder).unwrap();
         for (at, id) in [(10, "a"), (20, "b"), (30, "c")] {
-            store.append(entry(at, id, AuditPhase::Intent), &[]).unwrap();
-            store.append(entry(at + 1, id, AuditPhase::Outcome), &[]).unwrap();
+            store
+                .append(entry(at, id, AuditPhase::Intent), &[])
+                .unwrap();
+            store
+                .append(entry(at + 1, id, AuditPhase::Outcome), &[])
+                .unwrap();
         }
         store
     }
@@ -126,12 +168,28 @@ mod tests {
         assert_eq!(verify(folder.path(), Some(&first), &[]).unwrap().entries, 2);
         let second = archive(&store, Timestamp(30)).unwrap().unwrap();
         assert_eq!(verify(folder.path(), Some(&second), &[]).unwrap().seq, 4);
-        assert_eq!(archive(&store, Timestamp(30)).unwrap(), None, "all old entries are archived");
+        assert_eq!(
+            archive(&store, Timestamp(30)).unwrap(),
+            None,
+            "all old entries are archived"
+        );
         drop(store);
         let audit = AuditLog::open(folder.path(), &config()).unwrap();
         let page = audit.page(Filter::default(), 10).await.unwrap();
-        let entries: Vec<_> = page.items.iter().map(|entry| (entry.seq, entry.kind.as_str())).collect();
-        assert_eq!(entries, [(8, "archive"), (7, "archive"), (6, "release"), (5, "release")]);
+        let entries: Vec<_> = page
+            .items
+            .iter()
+            .map(|entry| (entry.seq, entry.kind.as_str()))
+            .collect();
+        assert_eq!(
+            entries,
+            [
+                (8, "archive"),
+                (7, "archive"),
+                (6, "release"),
+                (5, "release")
+            ]
+        );
         assert_eq!(verify(folder.path(), None, &[]).unwrap().entries, 4);
     }
 
@@ -139,12 +197,24 @@ mod tests {
     fn open_action_and_later_entries_are_not_archived() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(folder.path()).unwrap();
-        store.append(entry(10, "a", AuditPhase::Intent), &[]).unwrap();
-        store.append(entry(11, "b", AuditPhase::Intent), &[]).unwrap();
-        store.append(entry(12, "b", AuditPhase::Outcome), &[]).unwrap();
+        store
+            .append(entry(10, "a", AuditPhase::Intent), &[])
+            .unwrap();
+        store
+            .append(entry(11, "b", AuditPhase::Intent), &[])
+            .unwrap();
+        store
+            .append(entry(12, "b", AuditPhase::Outcome), &[])
+            .unwrap();
         assert_eq!(archive(&store, Timestamp(1_000)).unwrap(), None);
-        store.append(entry(2_000, "a", AuditPhase::Outcome), &[]).unwrap();
-        assert_eq!(archive(&store, Timestamp(1_000)).unwrap(), None, "its outcome is not old");
+        store
+            .append(entry(2_000, "a", AuditPhase::Outcome), &[])
+            .unwrap();
+        assert_eq!(
+            archive(&store, Timestamp(1_000)).unwrap(),
+            None,
+            "its outcome is not old"
+        );
         assert!(archive(&store, Timestamp(3_000)).unwrap().is_some());
     }
 
@@ -154,11 +224,20 @@ mod tests {
         let store = filled_store(folder.path());
         let writer = store.writer.lock();
         assert!(writer.execute("DELETE FROM log WHERE seq = 1", []).is_err());
-        assert!(writer.execute("UPDATE log SET who = 'nobody' WHERE seq = 1", []).is_err());
+        assert!(
+            writer
+                .execute("UPDATE log SET who = 'nobody' WHERE seq = 1", [])
+                .is_err()
+        );
         let forged = "INSERT INTO anchor SELECT seq, hash, 'x' FROM log WHERE seq = 2";
         writer.execute(forged, []).unwrap();
-        writer.execute("DELETE FROM log WHERE seq <= 2", []).unwrap();
+        writer
+            .execute("DELETE FROM log WHERE seq <= 2", [])
+            .unwrap();
         let error = verify(folder.path(), None, &[]).unwrap_err();
-        assert!(matches!(error, VerifyError::Corrupt { seq: 3, .. }), "{error}");
+        assert!(
+            matches!(error, VerifyError::Corrupt { seq: 3, .. }),
+            "{error}"
+        );
     }
 }

@@ -26,11 +26,21 @@ pub struct Author {
 
 impl Author {
     pub fn unauthenticated(name: impl Into<String>, address: IpAddr) -> Self {
-        Self { name: name.into(), subject: String::new(), role: None, address: Some(address) }
+        Self {
+            name: name.into(),
+            subject: String::new(),
+            role: None,
+            address: Some(address),
+        }
     }
 
     pub(super) fn console() -> Self {
-        Self { name: "zooscope".to_owned(), subject: String::new(), role: None, address: None }
+        Self {
+            name: "zooscope".to_owned(),
+            subject: String::new(),
+            role: None,
+            address: None,
+        }
     }
 }
 
@@ -50,7 +60,12 @@ const ALL_CLUSTERS: &str = "*";
 
 /// The common part of all entries of an action.
 pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> AuditEntry {
-    let Author { name, subject, role, address } = author.into();
+    let Author {
+        name,
+        subject,
+        role,
+        address,
+    } = author.into();
     AuditEntry {
         seq: 0,
         audit_id: audit_id.to_owned(),
@@ -80,8 +95,15 @@ pub(super) fn new_event(
     cluster: Option<&str>,
     path: Option<&ZnodePath>,
 ) -> AuditEntry {
-    let (cluster, path) = (cluster.unwrap_or(ALL_CLUSTERS).to_owned(), path.map(ToString::to_string));
-    AuditEntry { cluster, path, ..new_action(author, &random_id()[..32], kind) }
+    let (cluster, path) = (
+        cluster.unwrap_or(ALL_CLUSTERS).to_owned(),
+        path.map(ToString::to_string),
+    );
+    AuditEntry {
+        cluster,
+        path,
+        ..new_action(author, &random_id()[..32], kind)
+    }
 }
 
 pub(super) type Hash = [u8; 32];
@@ -94,8 +116,9 @@ pub(super) const ZERO_HASH: Hash = [0; 32];
 
 /// The columns that the hash covers, in this order.
 pub(super) const COLUMNS: [&str; 21] = [
-    "seq", "audit_id", "at", "phase", "cluster", "who", "subject", "role", "address", "kind", "path",
-    "reason", "ticket", "czxid", "version", "session", "plan", "outcome", "detail", "created", "images",
+    "seq", "audit_id", "at", "phase", "cluster", "who", "subject", "role", "address", "kind",
+    "path", "reason", "ticket", "czxid", "version", "session", "plan", "outcome", "detail",
+    "created", "images",
 ];
 
 /// Distinguishes hashes of entries from all other hashes.
@@ -125,7 +148,10 @@ pub(super) fn insert_entry(
         entry.ticket.clone().into(),
         identity.map(|identity| identity.czxid.0).into(),
         identity.map(|identity| identity.version).into(),
-        identity.and_then(|identity| identity.session).map(|session| session.0).into(),
+        identity
+            .and_then(|identity| identity.session)
+            .map(|session| session.0)
+            .into(),
         entry.plan.as_ref().map(ToString::to_string).into(),
         entry.outcome.clone().into(),
         entry.detail.clone().into(),
@@ -135,8 +161,13 @@ pub(super) fn insert_entry(
     let hash = entry_hash(previous, values.iter().map(ValueRef::from));
     values.extend([previous.to_vec().into(), hash.to_vec().into()]);
     let placeholders = vec!["?"; values.len()].join(", ");
-    let sql = format!("INSERT INTO log ({}, prev_hash, hash) VALUES ({placeholders})", COLUMNS.join(", "));
-    transaction.prepare_cached(&sql)?.execute(rusqlite::params_from_iter(values))?;
+    let sql = format!(
+        "INSERT INTO log ({}, prev_hash, hash) VALUES ({placeholders})",
+        COLUMNS.join(", ")
+    );
+    transaction
+        .prepare_cached(&sql)?
+        .execute(rusqlite::params_from_iter(values))?;
     Ok(hash)
 }
 
@@ -152,7 +183,10 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
         seq: row.get::<_, i64>("seq")?.cast_unsigned(),
         audit_id: row.get("audit_id")?,
         at: Timestamp(row.get("at")?),
-        phase: AuditPhase::ALL.into_iter().find(|known| known.name() == phase).unwrap_or(AuditPhase::Outcome),
+        phase: AuditPhase::ALL
+            .into_iter()
+            .find(|known| known.name() == phase)
+            .unwrap_or(AuditPhase::Outcome),
         cluster: row.get("cluster")?,
         who: row.get("who")?,
         subject: row.get("subject")?,
@@ -177,12 +211,22 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
 
 /// The newest entry, even if it is already archived.
 pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<Link> {
-    let newest = query_link(connection, "SELECT seq, hash FROM log ORDER BY seq DESC LIMIT 1", ())?;
-    Ok(newest.or(last_anchor(connection)?).unwrap_or((0, ZERO_HASH)))
+    let newest = query_link(
+        connection,
+        "SELECT seq, hash FROM log ORDER BY seq DESC LIMIT 1",
+        (),
+    )?;
+    Ok(newest
+        .or(last_anchor(connection)?)
+        .unwrap_or((0, ZERO_HASH)))
 }
 
 pub(super) fn last_anchor(connection: &Connection) -> rusqlite::Result<Option<Link>> {
-    query_link(connection, "SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1", ())
+    query_link(
+        connection,
+        "SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1",
+        (),
+    )
 }
 
 pub(super) fn query_link(
@@ -191,7 +235,10 @@ pub(super) fn query_link(
     params: impl Params,
 ) -> rusqlite::Result<Option<Link>> {
     let link = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
-    connection.prepare_cached(sql)?.query_row(params, link).optional()
+    connection
+        .prepare_cached(sql)?
+        .query_row(params, link)
+        .optional()
 }
 
 pub(super) fn entry_hash<'a>(previous: &Hash, values: impl Iterator<Item = ValueRef<'a>>) -> Hash {
@@ -240,6 +287,9 @@ mod tests {
         for (one, other) in pairs {
             assert_ne!(hash(&one), hash(&other), "{one:?} {other:?}");
         }
-        assert_ne!(entry_hash(&ZERO_HASH, std::iter::empty()), entry_hash(&[1; 32], std::iter::empty()));
+        assert_ne!(
+            entry_hash(&ZERO_HASH, std::iter::empty()),
+            entry_hash(&[1; 32], std::iter::empty())
+        );
     }
 }

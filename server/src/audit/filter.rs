@@ -40,7 +40,10 @@ impl Filter {
             values.extend(parameters);
         };
         if let Some(after) = self.after {
-            add("seq < ?", vec![i64::try_from(after).unwrap_or(i64::MAX).into()]);
+            add(
+                "seq < ?",
+                vec![i64::try_from(after).unwrap_or(i64::MAX).into()],
+            );
         }
         if let Some(from) = self.from {
             add("at >= ?", vec![from.0.into()]);
@@ -56,12 +59,18 @@ impl Filter {
         }
         if !self.kinds.is_empty() {
             let placeholders = vec!["?"; self.kinds.len()].join(", ");
-            add(&format!("kind IN ({placeholders})"), self.kinds.iter().cloned().map(Value::from).collect());
+            add(
+                &format!("kind IN ({placeholders})"),
+                self.kinds.iter().cloned().map(Value::from).collect(),
+            );
         }
         if let Some(path) = self.path.as_ref().filter(|path| !path.is_root()) {
             // `0` is the character after `/`.
             let range = [path.to_string(), format!("{path}/"), format!("{path}0")];
-            add("(path = ? OR path >= ? AND path < ?)", range.map(Value::from).to_vec());
+            add(
+                "(path = ? OR path >= ? AND path < ?)",
+                range.map(Value::from).to_vec(),
+            );
         }
         match self.outcome.as_deref() {
             Some(Self::OPEN_OUTCOME) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
@@ -72,22 +81,36 @@ impl Filter {
             add(LAST, Vec::new());
         }
         let author = ["who", "subject", "address"].as_slice();
-        let texts = ["who", "subject", "address", "kind", "path", "reason", "ticket", "detail", "audit_id"];
+        let texts = [
+            "who", "subject", "address", "kind", "path", "reason", "ticket", "detail", "audit_id",
+        ];
         for (text, columns) in [(&self.who, author), (&self.text, &texts)] {
             if let Some(text) = text {
-                let any: Vec<_> =
-                    columns.iter().map(|column| format!(r"{column} LIKE ? ESCAPE '\'")).collect();
+                let any: Vec<_> = columns
+                    .iter()
+                    .map(|column| format!(r"{column} LIKE ? ESCAPE '\'"))
+                    .collect();
                 let pattern = Value::Text(like_pattern(text));
-                add(&format!("({})", any.join(" OR ")), vec![pattern; columns.len()]);
+                add(
+                    &format!("({})", any.join(" OR ")),
+                    vec![pattern; columns.len()],
+                );
             }
         }
-        let condition = if conditions.is_empty() { "TRUE".to_owned() } else { conditions.join(" AND ") };
+        let condition = if conditions.is_empty() {
+            "TRUE".to_owned()
+        } else {
+            conditions.join(" AND ")
+        };
         (condition, values)
     }
 }
 
 /// The LIKE pattern for everything that contains a text.
 fn like_pattern(text: &str) -> String {
-    let escaped = text.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_");
+    let escaped = text
+        .replace('\\', r"\\")
+        .replace('%', r"\%")
+        .replace('_', r"\_");
     format!("%{escaped}%")
 }

@@ -12,13 +12,25 @@ use crate::config::Audit;
 const MASKED: &str = "(masked)";
 
 pub(super) fn redact_snapshot(snapshot: ZnodeSnapshot, config: &Audit) -> AuditSnapshot {
-    let ZnodeSnapshot { path, mut data, mut acl, stat } = snapshot;
+    let ZnodeSnapshot {
+        path,
+        mut data,
+        mut acl,
+        stat,
+    } = snapshot;
     let masked = is_masked(&path, config);
     let length = data.len();
     data.truncate(if masked { 0 } else { config.data_bytes });
     let truncated = data.len() < length;
     acl.iter_mut().for_each(AclEntry::remove_password_hash);
-    AuditSnapshot { path, data: Bytes(data), truncated, masked, acl, stat }
+    AuditSnapshot {
+        path,
+        data: Bytes(data),
+        truncated,
+        masked,
+        acl,
+        stat,
+    }
 }
 
 /// Truncates data and client names, which were read from data. If a path of the plan is masked, removes them and all sentences.
@@ -30,7 +42,11 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         .chain(plan.excluded.iter().map(|znode| &znode.path))
         .any(|path| is_masked(path, config));
     // A multiple of three, so that the base64 text has no padding.
-    let data_bytes = if masked { 0 } else { config.data_bytes.next_multiple_of(3) };
+    let data_bytes = if masked {
+        0
+    } else {
+        config.data_bytes.next_multiple_of(3)
+    };
     let mask = |text: &mut String| {
         if masked {
             MASKED.clone_into(text);
@@ -52,26 +68,75 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
     truncate_data(action, data_bytes);
     for step in steps {
         match step {
-            Step::Create { data, prefix: _, acl_of: _, mode: _ } => data.0.truncate(data_bytes),
+            Step::Create {
+                data,
+                prefix: _,
+                acl_of: _,
+                mode: _,
+            } => data.0.truncate(data_bytes),
             // The hash of a short secret could be cracked offline.
-            Step::SetData { sha256, path: _, version: _, size: _ }
-            | Step::Recreate { sha256, path: _, size: _ } => mask(sha256),
+            Step::SetData {
+                sha256,
+                path: _,
+                version: _,
+                size: _,
+            }
+            | Step::Recreate {
+                sha256,
+                path: _,
+                size: _,
+            } => mask(sha256),
             Step::Pin { path: _, czxid: _ }
-            | Step::Touch { path: _, version: _ }
-            | Step::Delete { path: _, version: _ }
-            | Step::RequestRelease { path: _, version: _ }
-            | Step::Check { path: _, version: _ }
+            | Step::Touch {
+                path: _,
+                version: _,
+            }
+            | Step::Delete {
+                path: _,
+                version: _,
+            }
+            | Step::RequestRelease {
+                path: _,
+                version: _,
+            }
+            | Step::Check {
+                path: _,
+                version: _,
+            }
             | Step::TryLock { path: _ }
             | Step::Move { from: _, prefix: _ }
             | Step::Rename { from: _, path: _ }
             | Step::CreateDirectory { path: _, acl_of: _ }
-            | Step::CreateOrigin { path: _, of: _, queue: _, prefix: _ }
-            | Step::SetAcl { path: _, acl_version: _, acl: _ } => {}
+            | Step::CreateOrigin {
+                path: _,
+                of: _,
+                queue: _,
+                prefix: _,
+            }
+            | Step::SetAcl {
+                path: _,
+                acl_version: _,
+                acl: _,
+            } => {}
         }
     }
-    guards.iter_mut().chain(warnings).chain(effects).for_each(|message| mask(&mut message.sentence));
-    excluded.iter_mut().for_each(|znode| mask(&mut znode.detail));
-    for ExpectedZnode { identity, path: _, czxid: _, version: _, session: _, created: _ } in identities {
+    guards
+        .iter_mut()
+        .chain(warnings)
+        .chain(effects)
+        .for_each(|message| mask(&mut message.sentence));
+    excluded
+        .iter_mut()
+        .for_each(|znode| mask(&mut znode.detail));
+    for ExpectedZnode {
+        identity,
+        path: _,
+        czxid: _,
+        version: _,
+        session: _,
+        created: _,
+    } in identities
+    {
         if let Some(name) = identity {
             name.truncate(name.floor_char_boundary(config.data_bytes));
             mask(name);
@@ -86,7 +151,9 @@ fn truncate_data(action: &mut Action, length: usize) {
         | Action::SetData(SetData { data, .. })
         | Action::Put(Put { data, .. }) => data.0.truncate(length),
         Action::Batch(Batch { actions }) => {
-            actions.iter_mut().for_each(|action| truncate_data(action, length));
+            actions
+                .iter_mut()
+                .for_each(|action| truncate_data(action, length));
         }
         Action::Release(_)
         | Action::Revoke(_)
@@ -123,9 +190,16 @@ mod tests {
         ] {
             let (mut plan, data) = (json!(plan("/open/x")), "MDEyMzQ1Njc4OQ==");
             plan["action"] = json!({"type": "put", "queue": "/open", "data": data});
-            plan["steps"] = json!([{"op": "create", "prefix": prefix, "data": data, "acl_of": "/open"}]);
+            plan["steps"] =
+                json!([{"op": "create", "prefix": prefix, "data": data, "acl_of": "/open"}]);
             plan["excluded"] = json!([{"path": excluded, "code": "changed", "detail": "a client"}]);
-            let plan = json!(redact_plan(from_value(plan).unwrap(), &Audit { data_bytes: 4, ..config() }));
+            let plan = json!(redact_plan(
+                from_value(plan).unwrap(),
+                &Audit {
+                    data_bytes: 4,
+                    ..config()
+                }
+            ));
             assert_eq!(plan["action"]["data"], expected);
             assert_eq!(plan["steps"][0]["data"], expected);
             assert_eq!(plan["excluded"][0]["detail"] == MASKED, expected.is_empty());

@@ -66,7 +66,8 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn open(folder: &Path) -> Result<Self, AuditError> {
-        std::fs::create_dir_all(folder).map_err(|source| FileError::new("create", folder, source))?;
+        std::fs::create_dir_all(folder)
+            .map_err(|source| FileError::new("create", folder, source))?;
         let path = folder.join(FILE);
         let writer = open(&path)?;
         sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
@@ -91,7 +92,12 @@ impl Store {
             return Err(self.database_error("write")(error));
         }
         // Keep the lock, so that `audit.head` is written in order.
-        let AuditEntry { seq, audit_id, hash, .. } = &entry;
+        let AuditEntry {
+            seq,
+            audit_id,
+            hash,
+            ..
+        } = &entry;
         tracing::info!(audit_id, seq, hash, "audit");
         let head = self.folder.join(HEAD_FILE);
         if let Err(error) = write_atomic_unsynced(&head, format!("{seq} {hash}\n").as_bytes()) {
@@ -102,9 +108,13 @@ impl Store {
 
     /// Blocks. It uses the writer, so that slow searches of the log don't delay actions.
     pub(super) fn newest_intent(&self, audit_id: &str) -> Result<Option<AuditEntry>, AuditError> {
-        let sql = "SELECT * FROM log WHERE audit_id = ? AND phase = 'intent' ORDER BY seq DESC LIMIT 1";
+        let sql =
+            "SELECT * FROM log WHERE audit_id = ? AND phase = 'intent' ORDER BY seq DESC LIMIT 1";
         let writer = self.writer.lock();
-        writer.query_row(sql, [audit_id], entry_from_row).optional().map_err(self.database_error("read"))
+        writer
+            .query_row(sql, [audit_id], entry_from_row)
+            .optional()
+            .map_err(self.database_error("read"))
     }
 
     /// Runs a query on a read-only connection.
@@ -112,7 +122,12 @@ impl Store {
         self: &Arc<Self>,
         query: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, AuditError> {
-        let permit = self.readers.clone().acquire_owned().await.map_err(|_| AuditError::Stopped)?;
+        let permit = self
+            .readers
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(|_| AuditError::Stopped)?;
         let store = self.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
@@ -127,19 +142,33 @@ impl Store {
         &self,
         operation: &'static str,
     ) -> impl FnOnce(rusqlite::Error) -> AuditError {
-        move |source| AuditError::Database { path: self.path.clone(), operation, source }
+        move |source| AuditError::Database {
+            path: self.path.clone(),
+            operation,
+            source,
+        }
     }
 }
 
 /// Opens a database for writing, and creates it if it is missing.
 pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
-    let database_error = |source| AuditError::Database { path: path.to_owned(), operation: "open", source };
-    private_file().append(true).open(path).map_err(|source| FileError::new("open", path, source))?;
+    let database_error = |source| AuditError::Database {
+        path: path.to_owned(),
+        operation: "open",
+        source,
+    };
+    private_file()
+        .append(true)
+        .open(path)
+        .map_err(|source| FileError::new("open", path, source))?;
     // Commits return when they are on disk.
     let (connection, version) =
         open_database(path, "full", SCHEMA_VERSION, SCHEMA).map_err(database_error)?;
     if version != SCHEMA_VERSION {
-        return Err(AuditError::SchemaVersion { path: path.to_owned(), version });
+        return Err(AuditError::SchemaVersion {
+            path: path.to_owned(),
+            version,
+        });
     }
     Ok(connection)
 }
@@ -156,7 +185,12 @@ fn append(
         [] => None,
         snapshots => Some(insert_snapshots(&transaction, entry.seq, snapshots)?),
     };
-    entry.hash = hex::encode(insert_entry(&transaction, entry, snapshots_hash, &previous)?);
+    entry.hash = hex::encode(insert_entry(
+        &transaction,
+        entry,
+        snapshots_hash,
+        &previous,
+    )?);
     transaction.commit()
 }
 
@@ -181,11 +215,28 @@ fn insert_snapshots(
 ) -> rusqlite::Result<Hash> {
     let sql = "INSERT INTO image (line, place, path, data, acl, stat) VALUES (?, ?, ?, ?, ?, ?)";
     let mut statement = transaction.prepare_cached(sql)?;
-    let json_error = |error: serde_json::Error| rusqlite::Error::ToSqlConversionFailure(Box::new(error));
-    for (index, ZnodeSnapshot { path, data, acl, stat }) in snapshots.iter().enumerate() {
+    let json_error =
+        |error: serde_json::Error| rusqlite::Error::ToSqlConversionFailure(Box::new(error));
+    for (
+        index,
+        ZnodeSnapshot {
+            path,
+            data,
+            acl,
+            stat,
+        },
+    ) in snapshots.iter().enumerate()
+    {
         let acl = serde_json::to_string(acl).map_err(json_error)?;
         let stat = serde_json::to_string(stat).map_err(json_error)?;
-        statement.execute(params![seq.cast_signed(), index as i64, path.as_str(), data, acl, stat])?;
+        statement.execute(params![
+            seq.cast_signed(),
+            index as i64,
+            path.as_str(),
+            data,
+            acl,
+            stat
+        ])?;
     }
     snapshots_hash(transaction, seq)
 }

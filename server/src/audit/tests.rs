@@ -5,7 +5,11 @@ use super::*;
 
 pub(super) fn config() -> config::Audit {
     let masks = vec![zooscope_protocol::PathPattern::parse("/secret/**").unwrap()];
-    config::Audit { keep_days: 365, data_bytes: 8, masks }
+    config::Audit {
+        keep_days: 365,
+        data_bytes: 8,
+        masks,
+    }
 }
 
 fn new_log() -> (tempfile::TempDir, AuditLog) {
@@ -32,7 +36,11 @@ fn release(id: &str, path: &str) -> AuditEntry {
     AuditEntry {
         cluster: "c".to_owned(),
         path: Some(path.to_owned()),
-        identity: Some(AuditIdentity { czxid: Zxid(7), version: 0, session: None }),
+        identity: Some(AuditIdentity {
+            czxid: Zxid(7),
+            version: 0,
+            session: None,
+        }),
         reason: Some("it is\r\n=stuck".to_owned()),
         ticket: Some("OPS-1".to_owned()),
         ..new_action(author("ann", "10.0.0.1"), id, "release")
@@ -40,21 +48,43 @@ fn release(id: &str, path: &str) -> AuditEntry {
 }
 
 async fn record_release(audit: &AuditLog, id: &str, path: &str) {
-    audit.record_intent(&release(id, path), &plan(path)).await.unwrap();
+    audit
+        .record_intent(&release(id, path), &plan(path))
+        .await
+        .unwrap();
 }
 
 async fn record_refusal(audit: &AuditLog, action: &AuditEntry, detail: &str) {
-    audit.record_outcome(action, "refused", Some(detail.to_owned()), None).await.unwrap();
+    audit
+        .record_outcome(action, "refused", Some(detail.to_owned()), None)
+        .await
+        .unwrap();
 }
 
 fn snapshot(path: &str) -> ZnodeSnapshot {
-    let acl = vec![AclEntry { scheme: "digest".into(), id: "bob:aGFzaA==".into(), permissions: 31 }];
+    let acl = vec![AclEntry {
+        scheme: "digest".into(),
+        id: "bob:aGFzaA==".into(),
+        permissions: 31,
+    }];
     let path = ZnodePath::parse(path).unwrap();
-    ZnodeSnapshot { path, data: b"0123456789".to_vec(), acl, stat: Stat::default() }
+    ZnodeSnapshot {
+        path,
+        data: b"0123456789".to_vec(),
+        acl,
+        stat: Stat::default(),
+    }
 }
 
 async fn matching_entries(audit: &AuditLog, filter: Filter) -> Vec<u64> {
-    audit.page(filter, 100).await.unwrap().items.iter().map(|entry| entry.seq).collect()
+    audit
+        .page(filter, 100)
+        .await
+        .unwrap()
+        .items
+        .iter()
+        .map(|entry| entry.seq)
+        .collect()
 }
 
 #[tokio::test]
@@ -64,12 +94,18 @@ async fn open_action_survives_restart_until_resolved() {
     record_release(&audit, "b", "/l/y").await;
     record_refusal(&audit, &release("b", "/l/y"), "gone").await;
     record_release(&audit, "c", "/l/z").await;
-    audit.record_outcome(&release("c", "/l/z"), "unknown", None, None).await.unwrap();
+    audit
+        .record_outcome(&release("c", "/l/z"), "unknown", None, None)
+        .await
+        .unwrap();
     drop(audit);
     let audit = AuditLog::open(folder.path(), &config()).unwrap();
     audit.record_missing_marker("c").await.unwrap();
     let open = audit.open_actions().await.unwrap();
-    let open: Vec<_> = open.iter().map(|entry| (&*entry.audit_id, entry.detail.as_deref())).collect();
+    let open: Vec<_> = open
+        .iter()
+        .map(|entry| (&*entry.audit_id, entry.detail.as_deref()))
+        .collect();
     assert_eq!(open, [("a", None), ("c", Some(NO_MARKER_DETAIL))]);
     record_refusal(&audit, &release("a", "/l/x"), "gone").await;
     assert_eq!(audit.open_actions().await.unwrap().len(), 1);
@@ -78,8 +114,10 @@ async fn open_action_survives_restart_until_resolved() {
 #[tokio::test]
 async fn interrupted_event_is_closed_once() {
     let (_folder, audit) = new_log();
-    let event =
-        audit.record_event_intent(author("ann", "::1"), "recipe", "save it".to_owned()).await.unwrap();
+    let event = audit
+        .record_event_intent(author("ann", "::1"), "recipe", "save it".to_owned())
+        .await
+        .unwrap();
     for _ in 0..2 {
         audit.close_open_events().await.unwrap();
         let lines = audit.action(&event.audit_id).await.unwrap().unwrap().lines;
@@ -93,56 +131,209 @@ async fn filters_select_matching_entries() {
     let (_folder, audit) = new_log();
     record_release(&audit, "a", "/l/x").await;
     record_refusal(&audit, &release("a", "/l/x"), "100% gone").await;
-    audit.record_intent(&release("b", "/l"), &plan("/l/y")).await.unwrap();
-    audit.record_denial(author("bob_", "::1"), "login", None, None, "no such user".to_owned()).await;
+    audit
+        .record_intent(&release("b", "/l"), &plan("/l/y"))
+        .await
+        .unwrap();
+    audit
+        .record_denial(
+            author("bob_", "::1"),
+            "login",
+            None,
+            None,
+            "no such user".to_owned(),
+        )
+        .await;
     let text = |text: &str| Some(text.to_owned());
     let newest = Timestamp(clock::now().0 + 1);
     for (filter, seqs) in [
         (Filter::default(), vec![4, 3, 2, 1]),
-        (Filter { after: Some(3), ..Filter::default() }, vec![2, 1]),
-        (Filter { newest: true, ..Filter::default() }, vec![4, 3, 2]),
-        (Filter { who: text("ANN"), ..Filter::default() }, vec![3, 2, 1]),
-        (Filter { who: text("10.0.0"), ..Filter::default() }, vec![3, 2, 1]),
-        (Filter { who: text("bob_"), ..Filter::default() }, vec![4]),
-        (Filter { who: text("bo_"), ..Filter::default() }, vec![]),
-        (Filter { kinds: vec!["login".into(), "other".into()], ..Filter::default() }, vec![4]),
-        (Filter { cluster: text("c"), ..Filter::default() }, vec![3, 2, 1]),
-        (Filter { path: ZnodePath::parse("/l").ok(), ..Filter::default() }, vec![3, 2, 1]),
-        (Filter { path: ZnodePath::parse("/l/x").ok(), ..Filter::default() }, vec![2, 1]),
-        (Filter { path: ZnodePath::parse("/").ok(), ..Filter::default() }, vec![4, 3, 2, 1]),
-        (Filter { path: ZnodePath::parse("/l/").ok(), ..Filter::default() }, vec![4, 3, 2, 1]),
-        (Filter { outcome: text("refused"), ..Filter::default() }, vec![2]),
-        (Filter { outcome: text("denied"), ..Filter::default() }, vec![4]),
-        (Filter { outcome: text("open"), ..Filter::default() }, vec![3]),
-        (Filter { text: text("0% g"), ..Filter::default() }, vec![2]),
-        (Filter { text: text("ops-1"), ..Filter::default() }, vec![3, 2, 1]),
-        (Filter { from: Some(newest), ..Filter::default() }, vec![]),
-        (Filter { to: Some(newest), text: text("stuck"), ..Filter::default() }, vec![3, 2, 1]),
+        (
+            Filter {
+                after: Some(3),
+                ..Filter::default()
+            },
+            vec![2, 1],
+        ),
+        (
+            Filter {
+                newest: true,
+                ..Filter::default()
+            },
+            vec![4, 3, 2],
+        ),
+        (
+            Filter {
+                who: text("ANN"),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
+        (
+            Filter {
+                who: text("10.0.0"),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
+        (
+            Filter {
+                who: text("bob_"),
+                ..Filter::default()
+            },
+            vec![4],
+        ),
+        (
+            Filter {
+                who: text("bo_"),
+                ..Filter::default()
+            },
+            vec![],
+        ),
+        (
+            Filter {
+                kinds: vec!["login".into(), "other".into()],
+                ..Filter::default()
+            },
+            vec![4],
+        ),
+        (
+            Filter {
+                cluster: text("c"),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
+        (
+            Filter {
+                path: ZnodePath::parse("/l").ok(),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
+        (
+            Filter {
+                path: ZnodePath::parse("/l/x").ok(),
+                ..Filter::default()
+            },
+            vec![2, 1],
+        ),
+        (
+            Filter {
+                path: ZnodePath::parse("/").ok(),
+                ..Filter::default()
+            },
+            vec![4, 3, 2, 1],
+        ),
+        (
+            Filter {
+                path: ZnodePath::parse("/l/").ok(),
+                ..Filter::default()
+            },
+            vec![4, 3, 2, 1],
+        ),
+        (
+            Filter {
+                outcome: text("refused"),
+                ..Filter::default()
+            },
+            vec![2],
+        ),
+        (
+            Filter {
+                outcome: text("denied"),
+                ..Filter::default()
+            },
+            vec![4],
+        ),
+        (
+            Filter {
+                outcome: text("open"),
+                ..Filter::default()
+            },
+            vec![3],
+        ),
+        (
+            Filter {
+                text: text("0% g"),
+                ..Filter::default()
+            },
+            vec![2],
+        ),
+        (
+            Filter {
+                text: text("ops-1"),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
+        (
+            Filter {
+                from: Some(newest),
+                ..Filter::default()
+            },
+            vec![],
+        ),
+        (
+            Filter {
+                to: Some(newest),
+                text: text("stuck"),
+                ..Filter::default()
+            },
+            vec![3, 2, 1],
+        ),
     ] {
-        assert_eq!(matching_entries(&audit, filter.clone()).await, seqs, "{filter:?}");
+        assert_eq!(
+            matching_entries(&audit, filter.clone()).await,
+            seqs,
+            "{filter:?}"
+        );
     }
     let page = audit.page(Filter::default(), 3).await.unwrap();
     assert_eq!((page.items.len(), page.next), (3, Some(2)));
-    let rest = audit.page(Filter { after: page.next, ..Filter::default() }, 3).await.unwrap();
+    let rest = audit
+        .page(
+            Filter {
+                after: page.next,
+                ..Filter::default()
+            },
+            3,
+        )
+        .await
+        .unwrap();
     assert_eq!((rest.items.len(), rest.next), (1, None));
 }
 
 #[tokio::test]
 async fn snapshots_are_stored_whole_and_shown_redacted() {
     let (folder, audit) = new_log();
-    assert!(matches!(audit.save_snapshots("a", vec![snapshot("/l/x")]).await, Err(AuditError::NoIntent(_))));
+    assert!(matches!(
+        audit.save_snapshots("a", vec![snapshot("/l/x")]).await,
+        Err(AuditError::NoIntent(_))
+    ));
     record_release(&audit, "a", "/secret/l/x").await;
     let mut large = snapshot("/l/x");
     large.data = vec![0; ZnodeSnapshot::MAX_DATA_BYTES + 1];
-    assert!(matches!(audit.save_snapshots("a", vec![large]).await, Err(AuditError::TooLarge(_))));
+    assert!(matches!(
+        audit.save_snapshots("a", vec![large]).await,
+        Err(AuditError::TooLarge(_))
+    ));
     let snapshots = vec![snapshot("/l/x"), snapshot("/secret/l/x")];
     audit.save_snapshots("a", snapshots.clone()).await.unwrap();
     assert_eq!(audit.snapshots("a").await.unwrap(), snapshots);
 
     let action = audit.action("a").await.unwrap().unwrap();
-    let [open, masked] = action.snapshots.as_slice() else { panic!("{:?}", action.snapshots) };
-    assert_eq!((open.data.0.as_slice(), open.truncated, open.masked), (b"01234567".as_slice(), true, false));
-    assert_eq!((masked.data.0.as_slice(), masked.truncated, masked.masked), (b"".as_slice(), true, true));
+    let [open, masked] = action.snapshots.as_slice() else {
+        panic!("{:?}", action.snapshots)
+    };
+    assert_eq!(
+        (open.data.0.as_slice(), open.truncated, open.masked),
+        (b"01234567".as_slice(), true, false)
+    );
+    assert_eq!(
+        (masked.data.0.as_slice(), masked.truncated, masked.masked),
+        (b"".as_slice(), true, true)
+    );
     assert_eq!(open.acl[0].id, "bob:…");
     let plan = action.lines[0].plan.as_ref().unwrap();
     assert!(!plan.to_string().contains("long name"), "{plan}");
@@ -151,7 +342,10 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
     assert_eq!(verify(folder.path(), None, &[]).unwrap().entries, 2);
 
     record_release(&audit, "b", "/l/x").await;
-    let plan = audit.action("b").await.unwrap().unwrap().lines[0].plan.clone().unwrap();
+    let plan = audit.action("b").await.unwrap().unwrap().lines[0]
+        .plan
+        .clone()
+        .unwrap();
     assert_eq!(plan["identities"][0]["identity"], "a long n", "cut");
 }
 
@@ -160,7 +354,10 @@ async fn verify_reports_first_tampered_entry() {
     let (folder, audit) = new_log();
     for id in ["a", "b", "c"] {
         record_release(&audit, id, "/l/x").await;
-        audit.save_snapshots(id, vec![snapshot("/l/x")]).await.unwrap();
+        audit
+            .save_snapshots(id, vec![snapshot("/l/x")])
+            .await
+            .unwrap();
     }
     drop(audit);
     let verified = verify(folder.path(), None, &[]).unwrap();
@@ -168,15 +365,16 @@ async fn verify_reports_first_tampered_entry() {
     let known: ExpectedEntry = format!("6:{}", verified.hash).parse().unwrap();
     verify(folder.path(), None, std::slice::from_ref(&known)).unwrap();
 
-    let unlocked =
-        "DROP TRIGGER log_kept; DROP TRIGGER log_stays; DROP TRIGGER image_kept; DROP TRIGGER image_stays;";
+    let unlocked = "DROP TRIGGER log_kept; DROP TRIGGER log_stays; DROP TRIGGER image_kept; DROP TRIGGER image_stays;";
     let tampered = |sql: &str, keep_head: bool, known: &[ExpectedEntry]| {
         let copy = tempfile::tempdir().unwrap();
         for name in [store::FILE, store::HEAD_FILE] {
             std::fs::copy(folder.path().join(name), copy.path().join(name)).unwrap();
         }
         let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
-        connection.execute_batch(&format!("{unlocked}{sql}")).unwrap();
+        connection
+            .execute_batch(&format!("{unlocked}{sql}"))
+            .unwrap();
         drop(connection);
         if !keep_head {
             std::fs::remove_file(copy.path().join(store::HEAD_FILE)).unwrap();
@@ -186,7 +384,10 @@ async fn verify_reports_first_tampered_entry() {
     for (sql, at) in [
         ("UPDATE log SET reason = 'none' WHERE seq = 3", 3),
         ("UPDATE log SET address = NULL WHERE seq = 1", 1),
-        ("DELETE FROM log WHERE seq = 2; DELETE FROM image WHERE line = 2", 2),
+        (
+            "DELETE FROM log WHERE seq = 2; DELETE FROM image WHERE line = 2",
+            2,
+        ),
         ("DELETE FROM log WHERE seq = 1", 1),
         (
             "UPDATE log SET seq = 99 WHERE seq = 2; UPDATE log SET seq = 2 WHERE seq = 4; UPDATE log SET seq = 4 WHERE seq = 99",
@@ -194,11 +395,20 @@ async fn verify_reports_first_tampered_entry() {
         ),
         ("UPDATE image SET data = x'00' WHERE line = 4", 4),
         ("DELETE FROM image WHERE line = 4", 4),
-        ("INSERT INTO image VALUES (3, 0, '/l/x', x'00', '[]', '{}')", 7),
-        ("DELETE FROM log WHERE seq > 4; DELETE FROM image WHERE line > 4", 5),
+        (
+            "INSERT INTO image VALUES (3, 0, '/l/x', x'00', '[]', '{}')",
+            7,
+        ),
+        (
+            "DELETE FROM log WHERE seq > 4; DELETE FROM image WHERE line > 4",
+            5,
+        ),
     ] {
         let error = tampered(sql, true, &[]).expect_err(sql);
-        assert!(matches!(error, VerifyError::Corrupt { seq, .. } if seq == at), "{sql}: {error}");
+        assert!(
+            matches!(error, VerifyError::Corrupt { seq, .. } if seq == at),
+            "{sql}: {error}"
+        );
     }
     // If `audit.head` is gone too, only a hash that was stored elsewhere shows that the end is missing.
     let cut = "DELETE FROM log WHERE seq > 4; DELETE FROM image WHERE line > 4";
@@ -208,8 +418,18 @@ async fn verify_reports_first_tampered_entry() {
         Err(VerifyError::Corrupt { seq: 5, .. })
     ));
     let none = tempfile::tempdir().unwrap();
-    assert!(matches!(verify(none.path(), None, &[]), Err(VerifyError::NotFound(_))));
-    for wrong in ["", "6", "6:", "x:00", &format!("0:{}", verified.hash), &format!("6:{}0", verified.hash)] {
+    assert!(matches!(
+        verify(none.path(), None, &[]),
+        Err(VerifyError::NotFound(_))
+    ));
+    for wrong in [
+        "",
+        "6",
+        "6:",
+        "x:00",
+        &format!("0:{}", verified.hash),
+        &format!("6:{}0", verified.hash),
+    ] {
         assert!(wrong.parse::<ExpectedEntry>().is_err(), "{wrong}");
     }
 }
@@ -218,13 +438,20 @@ async fn verify_reports_first_tampered_entry() {
 async fn entry_hash_covers_every_column() {
     let (folder, audit) = new_log();
     record_release(&audit, "a", "/l/x").await;
-    audit.save_snapshots("a", vec![snapshot("/l/x")]).await.unwrap();
+    audit
+        .save_snapshots("a", vec![snapshot("/l/x")])
+        .await
+        .unwrap();
     record_refusal(&audit, &release("a", "/l/x"), "gone").await;
     drop(audit);
     for column in entry::COLUMNS {
         for seq in 1..=3 {
             let copy = tempfile::tempdir().unwrap();
-            std::fs::copy(folder.path().join(store::FILE), copy.path().join(store::FILE)).unwrap();
+            std::fs::copy(
+                folder.path().join(store::FILE),
+                copy.path().join(store::FILE),
+            )
+            .unwrap();
             let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
             // Another value of the same type, even if the column was NULL.
             let other = match column {
@@ -233,12 +460,17 @@ async fn entry_hash_covers_every_column() {
                 "images" => "zeroblob(32)",
                 _ => &format!("coalesce({column}, '') || 'x'"),
             };
-            let sql = format!("DROP TRIGGER log_kept; UPDATE log SET {column} = {other} WHERE seq = {seq}");
+            let sql = format!(
+                "DROP TRIGGER log_kept; UPDATE log SET {column} = {other} WHERE seq = {seq}"
+            );
             connection.execute_batch(&sql).unwrap();
             drop(connection);
             let error = verify(copy.path(), None, &[]).expect_err(&sql).to_string();
             let found = error.contains("it was changed after it was written") || column == "seq";
-            assert!(found && error.contains(&format!("entry {seq}")), "{sql}: {error}");
+            assert!(
+                found && error.contains(&format!("entry {seq}")),
+                "{sql}: {error}"
+            );
         }
     }
 }
@@ -255,7 +487,10 @@ async fn verify_finds_every_flipped_byte() {
     let bytes = std::fs::read(&path).unwrap();
     let needle = b"an-entry-to-find";
     // In the table and in the index, each to the end of the page.
-    let offsets = bytes.windows(needle.len()).enumerate().filter(|(_, window)| window == needle);
+    let offsets = bytes
+        .windows(needle.len())
+        .enumerate()
+        .filter(|(_, window)| window == needle);
     let offsets: Vec<usize> = offsets.map(|(at, _)| at).collect();
     assert_eq!(offsets.len(), 2, "{offsets:?}");
     let in_page = |at: usize| (at - 4..(at / SQLITE_PAGE_BYTES + 1) * SQLITE_PAGE_BYTES).step_by(5);
@@ -277,11 +512,22 @@ async fn denials_above_the_limit_are_counted() {
     for _ in 0..100 {
         deny().await;
     }
-    assert_eq!(matching_entries(&audit, Filter::default()).await.len(), DenialLimit::PER_MINUTE as usize);
+    assert_eq!(
+        matching_entries(&audit, Filter::default()).await.len(),
+        DenialLimit::PER_MINUTE as usize
+    );
     audit.denial_limit.lock().window_start.0 -= 60_000;
     deny().await;
-    let newest = audit.page(Filter::default(), 1).await.unwrap().items.remove(0);
-    assert_eq!(newest.detail.as_deref(), Some("no; 40 earlier denials were not recorded"));
+    let newest = audit
+        .page(Filter::default(), 1)
+        .await
+        .unwrap()
+        .items
+        .remove(0);
+    assert_eq!(
+        newest.detail.as_deref(),
+        Some("no; 40 earlier denials were not recorded")
+    );
     assert_eq!(newest.outcome.as_deref(), Some("denied"));
 }
 

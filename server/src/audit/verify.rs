@@ -43,7 +43,10 @@ impl ExpectedEntry {
     fn parse(text: &str, separator: char) -> Option<Self> {
         let (seq, hash) = text.trim().split_once(separator)?;
         let seq = seq.parse().ok().filter(|seq| *seq > 0)?;
-        Some(Self { seq, hash: hex::decode(hash).ok()?.try_into().ok()? })
+        Some(Self {
+            seq,
+            hash: hex::decode(hash).ok()?.try_into().ok()?,
+        })
     }
 }
 
@@ -72,7 +75,11 @@ pub fn verify(
     if !path.is_file() {
         return Err(VerifyError::NotFound(path));
     }
-    let mut last = LastEntry { count: 0, seq: 0, hash: ZERO_HASH };
+    let mut last = LastEntry {
+        count: 0,
+        seq: 0,
+        hash: ZERO_HASH,
+    };
     match check(&path, &mut last, &expected, archive.is_some()) {
         Ok(()) => Ok(VerifiedLog {
             entries: last.count,
@@ -80,7 +87,10 @@ pub fn verify(
             hash: hex::encode(last.hash),
             end_checked: !expected.is_empty(),
         }),
-        Err(Defect(reason)) => Err(VerifyError::Corrupt { seq: last.seq + 1, reason }),
+        Err(Defect(reason)) => Err(VerifyError::Corrupt {
+            seq: last.seq + 1,
+            reason,
+        }),
     }
 }
 
@@ -120,8 +130,14 @@ fn check(
             return defect("no entry confirms that the entries before it were archived");
         }
     }
-    let expected: Vec<_> = expected.iter().filter(|expected| expected.seq > last.seq).collect();
-    let sql = format!("SELECT {}, prev_hash, hash FROM log ORDER BY seq", COLUMNS.join(", "));
+    let expected: Vec<_> = expected
+        .iter()
+        .filter(|expected| expected.seq > last.seq)
+        .collect();
+    let sql = format!(
+        "SELECT {}, prev_hash, hash FROM log ORDER BY seq",
+        COLUMNS.join(", ")
+    );
     let mut statement = connection.prepare(&sql)?;
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {
@@ -129,7 +145,9 @@ fn check(
         if seq != last.seq + 1 {
             return defect(format!("it is missing; the next entry is {seq}"));
         }
-        let values = (0..COLUMNS.len()).map(|column| row.get_ref(column)).collect::<Result<Vec<_>, _>>()?;
+        let values = (0..COLUMNS.len())
+            .map(|column| row.get_ref(column))
+            .collect::<Result<Vec<_>, _>>()?;
         let (previous, hash): (Hash, Hash) = (row.get(COLUMNS.len())?, row.get(COLUMNS.len() + 1)?);
         if previous != last.hash {
             return defect("it does not contain the hash of the entry before it");
@@ -143,20 +161,37 @@ fn check(
         {
             return defect("the znodes that were saved with it were changed");
         }
-        if expected.iter().any(|expected| expected.seq == seq && expected.hash != hash) {
+        if expected
+            .iter()
+            .any(|expected| expected.seq == seq && expected.hash != hash)
+        {
             return defect("it does not have the expected hash");
         }
-        *last = LastEntry { count: last.count + 1, seq, hash };
+        *last = LastEntry {
+            count: last.count + 1,
+            seq,
+            hash,
+        };
     }
     if let Some(missing) = expected.iter().find(|expected| expected.seq > last.seq) {
-        return defect(format!("it is missing; the log once had {} entries", missing.seq));
+        return defect(format!(
+            "it is missing; the log once had {} entries",
+            missing.seq
+        ));
     }
     let orphans = "SELECT EXISTS (SELECT 1 FROM image WHERE line NOT IN (SELECT seq FROM log WHERE images IS NOT NULL))";
     if connection.query_row(orphans, [], |row| row.get(0))? {
         return defect("there are saved znodes that belong to no entry");
     }
-    match connection.query_row("PRAGMA integrity_check(1)", [], |row| row.get::<_, String>(0))?.as_str() {
+    match connection
+        .query_row("PRAGMA integrity_check(1)", [], |row| {
+            row.get::<_, String>(0)
+        })?
+        .as_str()
+    {
         "ok" => Ok(()),
-        error => defect(format!("all entries are valid, but the file is damaged ({error})")),
+        error => defect(format!(
+            "all entries are valid, but the file is damaged ({error})"
+        )),
     }
 }

@@ -59,8 +59,9 @@ impl Cookies {
     /// The id of the console is kept in the data folder, so that users stay signed in over a restart.
     pub fn open(secure: bool, base_path: String, data_dir: &Path) -> Self {
         let path = data_dir.join(Self::ID_FILE);
-        let is_valid =
-            |id: &String| id.len() == Self::ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_valid = |id: &String| {
+            id.len() == Self::ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
         let saved = std::fs::read_to_string(&path).ok().filter(is_valid);
 
         let console_id = saved.unwrap_or_else(|| {
@@ -73,7 +74,11 @@ impl Cookies {
             }
             id
         });
-        Self { secure, base_path, console_id }
+        Self {
+            secure,
+            base_path,
+            console_id,
+        }
     }
 
     pub fn session_name(&self) -> String {
@@ -100,11 +105,24 @@ impl Cookies {
     }
 
     /// The value of `Set-Cookie`.
-    fn header(&self, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
-        let path = if self.base_path.is_empty() { "/" } else { &self.base_path };
+    fn header(
+        &self,
+        name: &str,
+        value: &str,
+        same_site: &str,
+        max_age: Option<u32>,
+    ) -> HeaderValue {
+        let path = if self.base_path.is_empty() {
+            "/"
+        } else {
+            &self.base_path
+        };
         let secure = if self.secure { "; Secure" } else { "" };
-        let max_age = max_age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
-        let text = format!("{name}={value}; Path={path}; HttpOnly; SameSite={same_site}{secure}{max_age}");
+        let max_age = max_age
+            .map(|seconds| format!("; Max-Age={seconds}"))
+            .unwrap_or_default();
+        let text =
+            format!("{name}={value}; Path={path}; HttpOnly; SameSite={same_site}{secure}{max_age}");
         // Names and values are letters and digits, so this cannot fail.
         HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
     }
@@ -141,10 +159,17 @@ impl Authenticator {
             cookies,
             one_time_key: watch::Sender::new(Secret::new(random_id())),
             trusted_proxies,
-            sessions: Sessions::open(auth.idle, auth.absolute, data_dir, |user| settings_hash(&auth, user)),
+            sessions: Sessions::open(auth.idle, auth.absolute, data_dir, |user| {
+                settings_hash(&auth, user)
+            }),
             throttle: LoginThrottle::open(auth.users.keys(), data_dir),
             verifier: verifier.transpose().map_err(Error)?,
-            provider: auth.oidc.clone().map(Provider::new).transpose().map_err(Error)?,
+            provider: auth
+                .oidc
+                .clone()
+                .map(Provider::new)
+                .transpose()
+                .map_err(Error)?,
             config: RwLock::new(LoadedConfig {
                 auth: Arc::new(auth),
                 loaded_at: now,
@@ -176,7 +201,9 @@ impl Authenticator {
             }
         }
         let has_changed = |principal: &Principal| match principal.mode {
-            AuthMode::Static => auth.users.get(&principal.name) != before.users.get(&principal.name),
+            AuthMode::Static => {
+                auth.users.get(&principal.name) != before.users.get(&principal.name)
+            }
             // The groups of a user are only known during the login.
             AuthMode::Oidc => oidc_changed,
             _ => false,
@@ -191,11 +218,16 @@ impl Authenticator {
             let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
             if self.throttle.has_unsaved() {
                 let this = self.clone();
-                tokio::task::spawn_blocking(move || this.throttle.save()).await.ok();
+                tokio::task::spawn_blocking(move || this.throttle.save())
+                    .await
+                    .ok();
             }
             if self.sessions.has_unsaved() {
                 let this = self.clone();
-                let save = move || this.sessions.save(|principal| settings_hash(&this.auth(), principal));
+                let save = move || {
+                    this.sessions
+                        .save(|principal| settings_hash(&this.auth(), principal))
+                };
                 if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
                     tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
                 }
@@ -215,8 +247,13 @@ impl Authenticator {
     pub fn start_session(&self, principal: Principal, agent: &str) -> Option<String> {
         let role_checked_at = principal.role_checked_at;
         let auth = self.auth();
-        let user = auth.users.get(&principal.name).filter(|_| principal.mode == AuthMode::Static);
-        let id = self.sessions.start(principal, agent, user.and_then(|user| user.idle));
+        let user = auth
+            .users
+            .get(&principal.name)
+            .filter(|_| principal.mode == AuthMode::Static);
+        let id = self
+            .sessions
+            .start(principal, agent, user.and_then(|user| user.idle));
         // Compare after the session exists: a later reload ends it.
         let loaded_at = self.config.read().loaded_at;
         if loaded_at <= role_checked_at {
@@ -251,7 +288,10 @@ impl Authenticator {
     /// The address of the client: the last one in `X-Forwarded-For` that is not a trusted proxy.
     pub fn client_address(&self, headers: &HeaderMap, peer: IpAddr) -> IpAddr {
         let mut address = peer.to_canonical();
-        let lines = headers.get_all("x-forwarded-for").iter().filter_map(|line| line.to_str().ok());
+        let lines = headers
+            .get_all("x-forwarded-for")
+            .iter()
+            .filter_map(|line| line.to_str().ok());
         let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
         for hop in hops.into_iter().rev() {
             match hop.trim().parse::<IpAddr>() {
@@ -263,7 +303,11 @@ impl Authenticator {
     }
 
     /// Authenticates a request. `None` if it has no credentials.
-    pub fn authenticate(&self, headers: &HeaderMap, peer: IpAddr) -> Result<Option<Principal>, Refusal> {
+    pub fn authenticate(
+        &self,
+        headers: &HeaderMap,
+        peer: IpAddr,
+    ) -> Result<Option<Principal>, Refusal> {
         let address = self.client_address(headers, peer);
         let session = cookie_value(headers, &self.cookies.session_name());
         if self.mode != AuthMode::None && headers.contains_key(AUTHORIZATION) {
@@ -281,25 +325,45 @@ impl Authenticator {
                 session.and_then(|id| self.sessions.find(id, address))
             }
             AuthMode::Proxy => {
-                let principal =
-                    auth.proxy.as_ref().map(|config| proxy::authenticate(config, headers, peer, address));
-                principal.transpose()?.map(|principal| Principal { role_checked_at, ..principal })
+                let principal = auth
+                    .proxy
+                    .as_ref()
+                    .map(|config| proxy::authenticate(config, headers, peer, address));
+                principal.transpose()?.map(|principal| Principal {
+                    role_checked_at,
+                    ..principal
+                })
             }
             AuthMode::Token => None,
         })
     }
 
-    fn authenticate_token(&self, headers: &HeaderMap, address: IpAddr) -> Result<Principal, Refusal> {
-        let text = single_header(headers, AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
+    fn authenticate_token(
+        &self,
+        headers: &HeaderMap,
+        address: IpAddr,
+    ) -> Result<Principal, Refusal> {
+        let text =
+            single_header(headers, AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
         let role_checked_at = Instant::now();
         let auth = self.auth();
         let key = text.map(|text| sha256(text.as_bytes()));
-        let token = key.and_then(|key| auth.tokens.get(&key)).filter(|token| token.expires > clock::now());
-        let token = token
-            .ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "the token is unknown or has expired"))?;
+        let token = key
+            .and_then(|key| auth.tokens.get(&key))
+            .filter(|token| token.expires > clock::now());
+        let token = token.ok_or_else(|| {
+            Refusal::new(
+                RefusalCode::NotSignedIn,
+                "the token is unknown or has expired",
+            )
+        })?;
         let subject = format!("token:{}", token.name);
         let principal = Principal::new(AuthMode::Token, subject, &token.name, token.role, address);
-        Ok(Principal { role_checked_at, token: key, ..principal })
+        Ok(Principal {
+            role_checked_at,
+            token: key,
+            ..principal
+        })
     }
 
     /// Whether a principal from an earlier request is still authenticated.
@@ -321,14 +385,20 @@ impl Authenticator {
         match principal.mode {
             AuthMode::Key => true,
             AuthMode::None => config.auth.loopback_role == principal.role,
-            AuthMode::Static => {
-                config.auth.users.get(&principal.name).is_some_and(|user| user.role == principal.role)
-            }
+            AuthMode::Static => config
+                .auth
+                .users
+                .get(&principal.name)
+                .is_some_and(|user| user.role == principal.role),
             AuthMode::Token => {
                 let token = principal.token.and_then(|key| config.auth.tokens.get(&key));
-                token.is_some_and(|token| token.expires > clock::now() && token.role == principal.role)
+                token.is_some_and(|token| {
+                    token.expires > clock::now() && token.role == principal.role
+                })
             }
-            AuthMode::Proxy | AuthMode::Oidc => config.external_roles_changed_at <= principal.role_checked_at,
+            AuthMode::Proxy | AuthMode::Oidc => {
+                config.external_roles_changed_at <= principal.role_checked_at
+            }
         }
     }
 
@@ -345,11 +415,18 @@ impl Authenticator {
         };
         // The answer must not reveal whether the user exists.
         let wrong = || Refusal::new(RefusalCode::BadLogin, "wrong name or password");
-        if name.is_empty() || name.len() > 128 || password.is_empty() || password.len() > MAX_PASSWORD_BYTES {
+        if name.is_empty()
+            || name.len() > 128
+            || password.is_empty()
+            || password.len() > MAX_PASSWORD_BYTES
+        {
             return Err(wrong());
         }
         self.throttle.check(name, address).map_err(|wait| {
-            let detail = format!("too many wrong passwords; try again in {} s", wait.as_secs() + 1);
+            let detail = format!(
+                "too many wrong passwords; try again in {} s",
+                wait.as_secs() + 1
+            );
             Refusal::new(RefusalCode::TooMany, detail)
         })?;
         let role_checked_at = Instant::now();
@@ -357,17 +434,29 @@ impl Authenticator {
         let user = auth.users.get(name);
         // Count the failure first, so that parallel attempts count, too.
         self.throttle.record_failure(name, address);
-        let is_correct = verifier.verify(user.map(|user| &user.password), password).await.map_err(|_| {
-            self.throttle.undo_failure(name, address);
-            Refusal::new(RefusalCode::Busy, "too many users sign in at once; try again in a moment")
-        })?;
+        let is_correct = verifier
+            .verify(user.map(|user| &user.password), password)
+            .await
+            .map_err(|_| {
+                self.throttle.undo_failure(name, address);
+                Refusal::new(
+                    RefusalCode::Busy,
+                    "too many users sign in at once; try again in a moment",
+                )
+            })?;
         let user = user.filter(|_| is_correct).ok_or_else(wrong)?;
         self.throttle.record_success(name, address);
         Ok(Principal {
             approver: user.approver,
             authenticated_at: Some(Instant::now()),
             role_checked_at,
-            ..Principal::new(AuthMode::Static, format!("local:{name}"), name, user.role, address)
+            ..Principal::new(
+                AuthMode::Static,
+                format!("local:{name}"),
+                name,
+                user.role,
+                address,
+            )
         })
     }
 }
@@ -379,16 +468,29 @@ fn settings_hash(auth: &Auth, principal: &Principal) -> String {
         .get(&principal.name)
         .map(|user| (user.password.as_str(), user.role, user.approver, user.idle));
     let provider = auth.oidc.as_ref().map(|oidc| {
-        (&oidc.issuer, &oidc.client_id, &oidc.groups_claim, &oidc.roles.by_role, &oidc.roles.approvers)
+        (
+            &oidc.issuer,
+            &oidc.client_id,
+            &oidc.groups_claim,
+            &oidc.roles.by_role,
+            &oidc.roles.approvers,
+        )
     });
     sha256_hex(&serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default())
 }
 
 /// The value of a cookie, unless it is missing or repeated.
 pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let lines = headers.get_all(COOKIE).iter().filter_map(|line| line.to_str().ok());
-    let pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    let mut values = pairs.filter(|(key, _)| *key == name).map(|(_, value)| value);
+    let lines = headers
+        .get_all(COOKIE)
+        .iter()
+        .filter_map(|line| line.to_str().ok());
+    let pairs = lines
+        .flat_map(|line| line.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    let mut values = pairs
+        .filter(|(key, _)| *key == name)
+        .map(|(_, value)| value);
     match (values.next(), values.next()) {
         (Some(value), None) if !value.is_empty() && value.len() <= 128 => Some(value),
         _ => None,

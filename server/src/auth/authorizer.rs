@@ -99,7 +99,10 @@ impl Permit {
         self.cluster == cluster
             && paths.is_subset(&self.paths)
             && !self.permissions.is_empty()
-            && self.permissions.iter().all(|permission| permission.writes())
+            && self
+                .permissions
+                .iter()
+                .all(|permission| permission.writes())
     }
 }
 
@@ -155,8 +158,9 @@ impl Authorizer {
             self.check_actions_enabled(permission)?;
             if permission == Permission::Approve && principal.can_approve() {
                 // Approvers need no role, but rules can deny it.
-                let denial =
-                    paths.iter().find_map(|path| policy.denial_reason(role, permission, cluster, path));
+                let denial = paths
+                    .iter()
+                    .find_map(|path| policy.denial_reason(role, permission, cluster, path));
                 if let Some(reason) = denial {
                     return Err(forbidden(reason));
                 }
@@ -170,9 +174,15 @@ impl Authorizer {
                 if permission.writes() && !visibility.can_see(path) {
                     // Without the role, the answer must be the same for hidden and for missing paths.
                     permission.check_role(role).map_err(forbidden)?;
-                    return Err(forbidden(format!("the role {role} cannot see all paths that this affects")));
+                    return Err(forbidden(format!(
+                        "the role {role} cannot see all paths that this affects"
+                    )));
                 }
-                requirements.merge(&policy.check(role, permission, cluster, path).map_err(forbidden)?);
+                requirements.merge(
+                    &policy
+                        .check(role, permission, cluster, path)
+                        .map_err(forbidden)?,
+                );
             }
             if permission.writes() {
                 requirements.rates.insert(self.action_rate.clone());
@@ -194,14 +204,26 @@ impl Authorizer {
         cluster: &str,
     ) -> Result<(), Refusal> {
         let path = path.cloned().unwrap_or_else(ZnodePath::root);
-        self.check(principal, &[permission].into(), &[path].into(), cluster).map(drop)
+        self.check(principal, &[permission].into(), &[path].into(), cluster)
+            .map(drop)
     }
 
     /// Refuses plans that need more than the permissions at their paths.
-    pub fn check_safeguards(&self, principal: &Principal, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
+    pub fn check_safeguards(
+        &self,
+        principal: &Principal,
+        plan: &Plan,
+        cluster: &str,
+    ) -> Result<(), Refusal> {
         self.check_dead_letter_exposure(plan, cluster)?;
         let permissions = Permission::for_action(&plan.action);
-        self.check_hands_off(principal, &permissions, written_paths(plan), cluster, &plan.warnings)
+        self.check_hands_off(
+            principal,
+            &permissions,
+            written_paths(plan),
+            cluster,
+            &plan.warnings,
+        )
     }
 
     /// Refuses to change znodes of other systems, unless a rule of the policy allows the action by name.
@@ -213,18 +235,26 @@ impl Authorizer {
         cluster: &str,
         warnings: &[PlanMessage],
     ) -> Result<(), Refusal> {
-        let Some(warning) = warnings.iter().find(|warning| warning.code == Plan::HANDS_OFF_WARNING) else {
+        let Some(warning) = warnings
+            .iter()
+            .find(|warning| warning.code == Plan::HANDS_OFF_WARNING)
+        else {
             return Ok(());
         };
         let (policy, role) = (self.policy(), principal.role);
         let denied = paths.find_map(|path| {
             let mut permissions = permissions.iter();
-            let denied = permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
+            let denied =
+                permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
             Some((denied.name(), path))
         });
-        let Some((name, path)) = denied else { return Ok(()) };
-        let detail =
-            format!("{} A `[[policy]]` for `{path}` can allow `{name}` by its name", warning.sentence);
+        let Some((name, path)) = denied else {
+            return Ok(());
+        };
+        let detail = format!(
+            "{} A `[[policy]]` for `{path}` can allow `{name}` by its name",
+            warning.sentence
+        );
         Err(Refusal::new(RefusalCode::NotAllowed, detail))
     }
 
@@ -233,12 +263,16 @@ impl Authorizer {
     fn check_dead_letter_exposure(&self, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
         let policy = self.policy();
         let exposed = plan.steps.iter().find_map(|step| match step {
-            Step::CreateOrigin { path, of, .. } if policy.exposes_dead_letter(cluster, of, path) => {
+            Step::CreateOrigin { path, of, .. }
+                if policy.exposes_dead_letter(cluster, of, path) =>
+            {
                 path.parent()?.parent()
             }
             _ => None,
         });
-        let Some(directory) = exposed else { return Ok(()) };
+        let Some(directory) = exposed else {
+            return Ok(());
+        };
         let detail = format!(
             "data of this queue is hidden from some roles, and would be visible to them in `{directory}`; add a `[[policy]]` or `[[mask]]` \
              for `{directory}/**` to the configuration first"
@@ -257,9 +291,12 @@ impl Authorizer {
         let is_allowed =
             |permission: &Permission| policy.allows_anywhere(principal.role, *permission, cluster);
         if permissions.iter().all(is_allowed) {
-            return permissions.iter().try_for_each(|permission| self.check_actions_enabled(*permission));
+            return permissions
+                .iter()
+                .try_for_each(|permission| self.check_actions_enabled(*permission));
         }
-        self.check(principal, permissions, &BTreeSet::new(), cluster).map(drop)
+        self.check(principal, permissions, &BTreeSet::new(), cluster)
+            .map(drop)
     }
 
     /// Checks permissions and requirements, and counts the action for the rate limits.
@@ -273,10 +310,16 @@ impl Authorizer {
     ) -> Result<Permit, Refusal> {
         let requirements = self.check(principal, permissions, paths, cluster)?;
         if requirements.reason && justification.reason.trim().is_empty() {
-            return Err(Refusal::new(RefusalCode::NoReason, "this action needs a `reason`"));
+            return Err(Refusal::new(
+                RefusalCode::NoReason,
+                "this action needs a `reason`",
+            ));
         }
         for pattern in &requirements.tickets {
-            if !justification.ticket.is_some_and(|ticket| glob_matches(pattern, ticket.trim())) {
+            if !justification
+                .ticket
+                .is_some_and(|ticket| glob_matches(pattern, ticket.trim()))
+            {
                 let detail = format!("this action needs a `ticket` of the form {pattern}");
                 return Err(Refusal::new(RefusalCode::NoTicket, detail));
             }
@@ -298,8 +341,13 @@ impl Authorizer {
             let detail = "this action needs the approval of another person";
             return Err(Refusal::new(RefusalCode::NeedsApproval, detail));
         }
-        self.rate_limiter.count_action(&principal.subject, &requirements.rates)?;
-        Ok(Permit { cluster: cluster.to_owned(), paths: paths.clone(), permissions: permissions.clone() })
+        self.rate_limiter
+            .count_action(&principal.subject, &requirements.rates)?;
+        Ok(Permit {
+            cluster: cluster.to_owned(),
+            paths: paths.clone(),
+            permissions: permissions.clone(),
+        })
     }
 
     /// Returns a permit for the new path of a requeued item, if the same rules apply there.
@@ -309,13 +357,21 @@ impl Authorizer {
         permit: &Permit,
         paths: BTreeSet<ZnodePath>,
     ) -> Result<Permit, Refusal> {
-        let Permit { cluster, paths: before, permissions } = permit;
+        let Permit {
+            cluster,
+            paths: before,
+            permissions,
+        } = permit;
         let requirements = |paths| self.check(principal, permissions, paths, cluster);
         if requirements(&paths)? != requirements(before)? {
             let detail = "different rules apply to the item's current path; plan the action again";
             return Err(forbidden(detail.to_owned()));
         }
-        Ok(Permit { cluster: cluster.clone(), paths, permissions: permissions.clone() })
+        Ok(Permit {
+            cluster: cluster.clone(),
+            paths,
+            permissions: permissions.clone(),
+        })
     }
 
     fn check_actions_enabled(&self, permission: Permission) -> Result<(), Refusal> {
@@ -326,7 +382,9 @@ impl Authorizer {
             let detail = "read-only mode: actions are disabled";
             return Err(Refusal::new(RefusalCode::ReadOnly, detail));
         }
-        let Some(frozen) = self.freeze.frozen() else { return Ok(()) };
+        let Some(frozen) = self.freeze.frozen() else {
+            return Ok(());
+        };
         let detail = format!(
             "{} froze all actions at {} ({}); an administrator can unfreeze them",
             frozen.by, frozen.at, frozen.reason
@@ -356,11 +414,19 @@ impl RateLimiter {
         let key = |limit: &RateLimit| (subject.to_owned(), limit.clone());
         let mut actions = self.actions.lock();
         for limit in limits {
-            let Some(times) = actions.get_mut(&key(limit)) else { continue };
-            while times.front().is_some_and(|first| now.duration_since(*first) >= limit.period) {
+            let Some(times) = actions.get_mut(&key(limit)) else {
+                continue;
+            };
+            while times
+                .front()
+                .is_some_and(|first| now.duration_since(*first) >= limit.period)
+            {
                 times.pop_front();
             }
-            if let Some(first) = times.front().filter(|_| times.len() >= limit.max_actions as usize) {
+            if let Some(first) = times
+                .front()
+                .filter(|_| times.len() >= limit.max_actions as usize)
+            {
                 let wait = limit.period - now.duration_since(*first);
                 let (max_actions, period) = (limit.max_actions, limit.period.as_secs());
                 let detail = format!(
@@ -375,7 +441,9 @@ impl RateLimiter {
             actions.retain(|_, times| times.back().is_some_and(is_recent));
         }
         if actions.len() >= Self::MAX_ENTRIES
-            && let Some((oldest, _)) = actions.iter().min_by_key(|(_, times)| times.back().copied())
+            && let Some((oldest, _)) = actions
+                .iter()
+                .min_by_key(|(_, times)| times.back().copied())
         {
             let oldest = oldest.clone();
             actions.remove(&oldest);
@@ -396,48 +464,87 @@ mod tests {
 
     fn authorizer(toml: &str, read_only: bool) -> (tempfile::TempDir, Authorizer) {
         let folder = tempfile::tempdir().unwrap();
-        let actions = RateLimit { max_actions: 10, period: Duration::from_secs(60), rule: "limits".into() };
+        let actions = RateLimit {
+            max_actions: 10,
+            period: Duration::from_secs(60),
+            rule: "limits".into(),
+        };
         let freeze = FreezeSwitch::open(folder.path()).unwrap();
         let policy = crate::config::policy::tests::policy(toml);
         let production = BTreeSet::from(["prod".to_owned()]);
-        (folder, Authorizer::new(policy, read_only, production, actions, freeze))
+        (
+            folder,
+            Authorizer::new(policy, read_only, production, actions, freeze),
+        )
     }
 
     fn paths(paths: &[&str]) -> BTreeSet<ZnodePath> {
-        paths.iter().map(|path| ZnodePath::parse(path).unwrap()).collect()
+        paths
+            .iter()
+            .map(|path| ZnodePath::parse(path).unwrap())
+            .collect()
     }
 
-    fn code(authorizer: &Authorizer, role: Role, permission: Permission, at: &[&str]) -> Option<RefusalCode> {
-        let permit =
-            authorizer.authorize(&principal("ann", role), &[permission].into(), &paths(at), "c", &JUSTIFIED);
+    fn code(
+        authorizer: &Authorizer,
+        role: Role,
+        permission: Permission,
+        at: &[&str],
+    ) -> Option<RefusalCode> {
+        let permit = authorizer.authorize(
+            &principal("ann", role),
+            &[permission].into(),
+            &paths(at),
+            "c",
+            &JUSTIFIED,
+        );
         permit.err().map(|refusal| refusal.code)
     }
 
-    const JUSTIFIED: Justification<'static> =
-        Justification { reason: "why", ticket: None, confirmed: true, approved: false };
+    const JUSTIFIED: Justification<'static> = Justification {
+        reason: "why",
+        ticket: None,
+        confirmed: true,
+        approved: false,
+    };
 
     #[test]
     fn permissions_by_role_and_policy() {
         type IsAllowed = fn(Role, Permission) -> bool;
         let policies: [(&str, IsAllowed); 6] = [
             ("", |role, permission| role >= permission.min_role()),
-            ("[[policy]]\npath = '/**'\ndeny = { admin = ['*'] }", |_, _| false),
-            ("[[policy]]\npath = '/x/**'\ndeny = { viewer = ['*'] }", |role, permission| {
-                role > Viewer && role >= permission.min_role()
-            }),
-            ("[[policy]]\npath = '/x/**'\nallow = { operator = ['*'] }", |role, permission| {
-                if permission.writes() { role >= Operator } else { role >= permission.min_role() }
-            }),
-            ("[[policy]]\npath = '/x/**'\nallow = { admin = ['release'] }", |role, permission| {
-                if permission.writes() {
-                    role == Admin && permission == Permission::Release
-                } else {
-                    role >= permission.min_role()
-                }
-            }),
-            ("[[policy]]\npath = '/elsewhere/**'\ndeny = { admin = ['*'] }", |role, permission| {
-                role >= permission.min_role()
-            }),
+            (
+                "[[policy]]\npath = '/**'\ndeny = { admin = ['*'] }",
+                |_, _| false,
+            ),
+            (
+                "[[policy]]\npath = '/x/**'\ndeny = { viewer = ['*'] }",
+                |role, permission| role > Viewer && role >= permission.min_role(),
+            ),
+            (
+                "[[policy]]\npath = '/x/**'\nallow = { operator = ['*'] }",
+                |role, permission| {
+                    if permission.writes() {
+                        role >= Operator
+                    } else {
+                        role >= permission.min_role()
+                    }
+                },
+            ),
+            (
+                "[[policy]]\npath = '/x/**'\nallow = { admin = ['release'] }",
+                |role, permission| {
+                    if permission.writes() {
+                        role == Admin && permission == Permission::Release
+                    } else {
+                        role >= permission.min_role()
+                    }
+                },
+            ),
+            (
+                "[[policy]]\npath = '/elsewhere/**'\ndeny = { admin = ['*'] }",
+                |role, permission| role >= permission.min_role(),
+            ),
         ];
         let mut cases = 0;
         for (toml, is_allowed) in policies {
@@ -446,7 +553,8 @@ mod tests {
                     for at in ["/x/y", "/x/y/z"] {
                         let (_folder, authorizer) = authorizer(toml, false);
                         let refused = code(&authorizer, role, permission, &[at]);
-                        let expected = (!is_allowed(role, permission)).then_some(RefusalCode::Forbidden);
+                        let expected =
+                            (!is_allowed(role, permission)).then_some(RefusalCode::Forbidden);
                         assert_eq!(
                             refused,
                             expected,
@@ -463,8 +571,10 @@ mod tests {
 
     #[test]
     fn every_path_is_checked() {
-        let (_folder, authorizer) =
-            authorizer("[[policy]]\npath = '/b/**'\ndeny = { admin = ['release'] }", false);
+        let (_folder, authorizer) = authorizer(
+            "[[policy]]\npath = '/b/**'\ndeny = { admin = ['release'] }",
+            false,
+        );
         assert_eq!(code(&authorizer, Admin, Permission::Release, &["/a"]), None);
         let refused = code(&authorizer, Admin, Permission::Release, &["/a", "/b/c"]);
         assert_eq!(refused, Some(RefusalCode::Forbidden));
@@ -472,14 +582,27 @@ mod tests {
 
     #[test]
     fn writes_to_hidden_paths_are_forbidden() {
-        let (_folder, authorizer) =
-            authorizer("[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }", false);
+        let (_folder, authorizer) = authorizer(
+            "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }",
+            false,
+        );
         for permission in Permission::all().filter(|permission| permission.writes()) {
             let refused = code(&authorizer, Operator, permission, &["/open/x", "/hidden/x"]);
-            assert_eq!(refused, Some(RefusalCode::Forbidden), "{}", permission.name());
+            assert_eq!(
+                refused,
+                Some(RefusalCode::Forbidden),
+                "{}",
+                permission.name()
+            );
         }
-        assert_eq!(code(&authorizer, Operator, Permission::Release, &["/open/x"]), None);
-        assert_eq!(code(&authorizer, Admin, Permission::Release, &["/hidden/x"]), None);
+        assert_eq!(
+            code(&authorizer, Operator, Permission::Release, &["/open/x"]),
+            None
+        );
+        assert_eq!(
+            code(&authorizer, Admin, Permission::Release, &["/hidden/x"]),
+            None
+        );
     }
 
     #[test]
@@ -493,21 +616,64 @@ mod tests {
         let (ann, permissions) = (principal("ann", Admin), [Permission::Release].into());
         for (path, justification, expected) in [
             ("/t/x", JUSTIFIED, Some(RefusalCode::NoTicket)),
-            ("/t/x", Justification { ticket: Some("CHG-1"), ..JUSTIFIED }, Some(RefusalCode::NoTicket)),
-            ("/t/x", Justification { ticket: Some("INC-1"), ..JUSTIFIED }, None),
+            (
+                "/t/x",
+                Justification {
+                    ticket: Some("CHG-1"),
+                    ..JUSTIFIED
+                },
+                Some(RefusalCode::NoTicket),
+            ),
+            (
+                "/t/x",
+                Justification {
+                    ticket: Some("INC-1"),
+                    ..JUSTIFIED
+                },
+                None,
+            ),
             ("/s/x", JUSTIFIED, None),
             ("/two/x", JUSTIFIED, Some(RefusalCode::NeedsApproval)),
-            ("/two/x", Justification { approved: true, ..JUSTIFIED }, None),
-            ("/y/x", Justification { confirmed: false, ..JUSTIFIED }, Some(RefusalCode::NotConfirmed)),
-            ("/y/x", Justification { reason: "  ", ..JUSTIFIED }, Some(RefusalCode::NoReason)),
+            (
+                "/two/x",
+                Justification {
+                    approved: true,
+                    ..JUSTIFIED
+                },
+                None,
+            ),
+            (
+                "/y/x",
+                Justification {
+                    confirmed: false,
+                    ..JUSTIFIED
+                },
+                Some(RefusalCode::NotConfirmed),
+            ),
+            (
+                "/y/x",
+                Justification {
+                    reason: "  ",
+                    ..JUSTIFIED
+                },
+                Some(RefusalCode::NoReason),
+            ),
             ("/slow/x", JUSTIFIED, None),
             ("/slow/x", JUSTIFIED, None),
             ("/slow/x", JUSTIFIED, Some(RefusalCode::TooMany)),
         ] {
-            let permit = authorizer.authorize(&ann, &permissions, &paths(&[path]), "c", &justification);
-            assert_eq!(permit.err().map(|refusal| refusal.code), expected, "{path} {justification:?}");
+            let permit =
+                authorizer.authorize(&ann, &permissions, &paths(&[path]), "c", &justification);
+            assert_eq!(
+                permit.err().map(|refusal| refusal.code),
+                expected,
+                "{path} {justification:?}"
+            );
         }
-        let stale = Principal { authenticated_at: None, ..ann };
+        let stale = Principal {
+            authenticated_at: None,
+            ..ann
+        };
         let permit = authorizer.authorize(&stale, &permissions, &paths(&["/s/x"]), "c", &JUSTIFIED);
         assert_eq!(permit.unwrap_err().code, RefusalCode::StepUp);
     }
@@ -516,11 +682,23 @@ mod tests {
     fn production_requires_reason_and_confirmation() {
         let (_folder, authorizer) = authorizer("", false);
         let permissions = BTreeSet::from([Permission::Delete]);
-        let requirements =
-            authorizer.check(&principal("ann", Admin), &permissions, &paths(&["/a"]), "prod").unwrap();
+        let requirements = authorizer
+            .check(
+                &principal("ann", Admin),
+                &permissions,
+                &paths(&["/a"]),
+                "prod",
+            )
+            .unwrap();
         assert!(requirements.reason && requirements.typed_confirmation);
-        let requirements =
-            authorizer.check(&principal("ann", Admin), &permissions, &paths(&["/a"]), "test").unwrap();
+        let requirements = authorizer
+            .check(
+                &principal("ann", Admin),
+                &permissions,
+                &paths(&["/a"]),
+                "test",
+            )
+            .unwrap();
         assert!(!requirements.reason && !requirements.typed_confirmation);
     }
 
@@ -530,10 +708,19 @@ mod tests {
         let (_other, frozen) = authorizer("", false);
         frozen.freeze.set(Some("ann".into()), "incident").unwrap();
         for permission in Permission::all().filter(|permission| permission.writes()) {
-            assert_eq!(code(&read_only, Admin, permission, &["/a"]), Some(RefusalCode::ReadOnly));
-            assert_eq!(code(&frozen, Admin, permission, &["/a"]), Some(RefusalCode::Frozen));
+            assert_eq!(
+                code(&read_only, Admin, permission, &["/a"]),
+                Some(RefusalCode::ReadOnly)
+            );
+            assert_eq!(
+                code(&frozen, Admin, permission, &["/a"]),
+                Some(RefusalCode::Frozen)
+            );
         }
-        assert_eq!(code(&frozen, Operator, Permission::Unfreeze, &[]), Some(RefusalCode::Forbidden));
+        assert_eq!(
+            code(&frozen, Operator, Permission::Unfreeze, &[]),
+            Some(RefusalCode::Forbidden)
+        );
         assert_eq!(code(&frozen, Admin, Permission::Unfreeze, &[]), None);
         frozen.freeze.set(None, "").unwrap();
         assert_eq!(code(&frozen, Admin, Permission::Delete, &["/a"]), None);
@@ -543,9 +730,15 @@ mod tests {
     fn actions_are_rate_limited_per_person() {
         let (_folder, authorizer) = authorizer("", false);
         for _ in 0..10 {
-            assert_eq!(code(&authorizer, Operator, Permission::Release, &["/a"]), None);
+            assert_eq!(
+                code(&authorizer, Operator, Permission::Release, &["/a"]),
+                None
+            );
         }
-        assert_eq!(code(&authorizer, Operator, Permission::Release, &["/a"]), Some(RefusalCode::TooMany));
+        assert_eq!(
+            code(&authorizer, Operator, Permission::Release, &["/a"]),
+            Some(RefusalCode::TooMany)
+        );
     }
 
     #[test]
@@ -553,7 +746,13 @@ mod tests {
         let (_folder, authorizer) = authorizer("", false);
         let permissions = BTreeSet::from([Permission::Release]);
         let permit = authorizer
-            .authorize(&principal("ann", Admin), &permissions, &paths(&["/a", "/b"]), "c", &JUSTIFIED)
+            .authorize(
+                &principal("ann", Admin),
+                &permissions,
+                &paths(&["/a", "/b"]),
+                "c",
+                &JUSTIFIED,
+            )
             .unwrap();
         assert!(permit.covers("c", &paths(&["/a"])));
         assert!(!permit.covers("c", &paths(&["/a", "/x"])));
@@ -568,8 +767,14 @@ mod tests {
             period: Duration::from_millis(100),
             rule: "r".into(),
         }]);
-        assert!(limiter.count_action("a", &limits).is_ok() && limiter.count_action("a", &limits).is_ok());
-        assert_eq!(limiter.count_action("a", &limits).unwrap_err().code, RefusalCode::TooMany);
+        assert!(
+            limiter.count_action("a", &limits).is_ok()
+                && limiter.count_action("a", &limits).is_ok()
+        );
+        assert_eq!(
+            limiter.count_action("a", &limits).unwrap_err().code,
+            RefusalCode::TooMany
+        );
         assert!(limiter.count_action("b", &limits).is_ok());
         std::thread::sleep(Duration::from_millis(120));
         assert!(limiter.count_action("a", &limits).is_ok());

@@ -35,18 +35,25 @@ impl FreezeSwitch {
     /// An invalid file counts as a freeze.
     pub fn open(folder: &Path) -> Result<Self, FileError> {
         let path = folder.join(Self::FILE);
-        std::fs::create_dir_all(folder).map_err(|source| FileError::new("create", folder, source))?;
+        std::fs::create_dir_all(folder)
+            .map_err(|source| FileError::new("create", folder, source))?;
         let frozen = match std::fs::read(&path) {
-            Ok(text) => Some(serde_json::from_slice(&text).unwrap_or_else(|_| FreezeRecord {
-                by: "unknown".to_owned(),
-                at: clock::now(),
-                reason: format!("{} is invalid", Self::FILE),
-                unsaved: false,
-            })),
+            Ok(text) => Some(
+                serde_json::from_slice(&text).unwrap_or_else(|_| FreezeRecord {
+                    by: "unknown".to_owned(),
+                    at: clock::now(),
+                    reason: format!("{} is invalid", Self::FILE),
+                    unsaved: false,
+                }),
+            ),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(source) => return Err(FileError::new("read", &path, source)),
         };
-        Ok(Self { path, frozen: Mutex::new(frozen), change_count: AtomicU64::new(0) })
+        Ok(Self {
+            path,
+            frozen: Mutex::new(frozen),
+            change_count: AtomicU64::new(0),
+        })
     }
 
     pub fn frozen(&self) -> Option<FreezeRecord> {
@@ -62,7 +69,12 @@ impl FreezeSwitch {
     pub fn set(&self, by: Option<String>, reason: &str) -> Result<(), FileError> {
         let mut frozen = self.frozen.lock();
         *frozen = if let Some(by) = by {
-            let mut record = FreezeRecord { by, at: clock::now(), reason: reason.to_owned(), unsaved: false };
+            let mut record = FreezeRecord {
+                by,
+                at: clock::now(),
+                reason: reason.to_owned(),
+                unsaved: false,
+            };
             // A record of texts and a time is always valid JSON.
             let text = serde_json::to_vec(&record).unwrap_or_default();
             if let Err(error) = write_atomic(&self.path, &text) {
@@ -97,11 +109,23 @@ mod tests {
         let changes = freeze.change_count();
         freeze.set(Some("ann".into()), "incident").unwrap();
         assert!(freeze.change_count() > changes);
-        assert_eq!(FreezeSwitch::open(folder.path()).unwrap().frozen().unwrap().by, "ann");
+        assert_eq!(
+            FreezeSwitch::open(folder.path())
+                .unwrap()
+                .frozen()
+                .unwrap()
+                .by,
+            "ann"
+        );
         freeze.set(None, "").unwrap();
         assert_eq!(FreezeSwitch::open(folder.path()).unwrap().frozen(), None);
         std::fs::write(folder.path().join(FreezeSwitch::FILE), "{").unwrap();
-        assert!(FreezeSwitch::open(folder.path()).unwrap().frozen().is_some());
+        assert!(
+            FreezeSwitch::open(folder.path())
+                .unwrap()
+                .frozen()
+                .is_some()
+        );
     }
 
     #[test]

@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 
 use openidconnect::core::{
     CoreAuthDisplay, CoreAuthPrompt, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
-    CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm, CoreProviderMetadata, CoreResponseType,
-    CoreRevocableToken, CoreRevocationErrorResponse, CoreTokenIntrospectionResponse, CoreTokenType,
+    CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm, CoreProviderMetadata,
+    CoreResponseType, CoreRevocableToken, CoreRevocationErrorResponse,
+    CoreTokenIntrospectionResponse, CoreTokenType,
 };
 use openidconnect::{
-    AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId, ClientSecret, CsrfToken,
-    EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken, IdTokenClaims, IdTokenFields, IssuerUrl,
-    Nonce, NonceVerifier, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, Scope, StandardErrorResponse,
-    StandardTokenResponse, TokenResponse as _,
+    AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId, ClientSecret,
+    CsrfToken, EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken, IdTokenClaims,
+    IdTokenFields, IssuerUrl, Nonce, NonceVerifier, PkceCodeChallenge, PkceCodeVerifier,
+    RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
 };
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
@@ -50,7 +51,8 @@ struct Claims {
 
 impl AdditionalClaims for Claims {}
 
-type Token = IdToken<Claims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
+type Token =
+    IdToken<Claims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
 type TokenClaims = IdTokenClaims<Claims, CoreGenderClaim>;
 type Tokens = StandardTokenResponse<
     IdTokenFields<
@@ -181,7 +183,9 @@ impl Provider {
             .set_pkce_challenge(challenge)
             .add_scopes(self.config.scopes.iter().cloned().map(Scope::new));
         if step_up_subject.is_some() {
-            request = request.add_prompt(CoreAuthPrompt::Login).set_max_age(Duration::ZERO);
+            request = request
+                .add_prompt(CoreAuthPrompt::Login)
+                .set_max_age(Duration::ZERO);
         }
         let (url, state, nonce) = request.url();
         let cookie = random_id();
@@ -199,14 +203,19 @@ impl Provider {
         // A client with too many logins loses its own oldest one, not those of others.
         let own = pending.iter().filter(|(_, login)| login.address == address);
         if own.clone().count() >= Self::MAX_PENDING_LOGINS_PER_ADDRESS {
-            let oldest = own.min_by_key(|(_, login)| login.started_at).map(|(state, _)| *state);
+            let oldest = own
+                .min_by_key(|(_, login)| login.started_at)
+                .map(|(state, _)| *state);
             oldest.and_then(|state| pending.remove(&state));
         }
         if pending.len() >= Self::MAX_PENDING_LOGINS {
             return Err(Error::Busy);
         }
         pending.insert(sha256(state.secret().as_bytes()), login);
-        Ok(LoginRedirect { url: url.to_string(), cookie })
+        Ok(LoginRedirect {
+            url: url.to_string(),
+            cookie,
+        })
     }
 
     /// Returns the principal and the path to return to.
@@ -216,7 +225,10 @@ impl Provider {
         cookie: Option<&str>,
         address: IpAddr,
     ) -> Result<(Principal, String), Error> {
-        let state = callback.state.as_deref().ok_or(Error::Mismatch("no state"))?;
+        let state = callback
+            .state
+            .as_deref()
+            .ok_or(Error::Mismatch("no state"))?;
         let login = self.pending_logins.lock().remove(&sha256(state.as_bytes()));
         let login = login
             .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
@@ -225,7 +237,11 @@ impl Provider {
         if cookie.map(|cookie| sha256(cookie.as_bytes())) != Some(login.cookie_hash) {
             return Err(Error::Mismatch("another browser started the login"));
         }
-        if callback.iss.as_ref().is_some_and(|iss| *iss != self.config.issuer) {
+        if callback
+            .iss
+            .as_ref()
+            .is_some_and(|iss| *iss != self.config.issuer)
+        {
             return Err(Error::Mismatch("wrong issuer"));
         }
         if let Some(error) = callback.error {
@@ -242,10 +258,15 @@ impl Provider {
             .request_async(&http)
             .await
             .map_err(provider_error)?;
-        let token = tokens.id_token().ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
+        let token = tokens
+            .id_token()
+            .ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
         let claims = self.verify_token(token, &login.nonce).await?;
         let principal = self.principal(claims, address, login.step_up_subject.is_some())?;
-        if login.step_up_subject.is_some_and(|subject| subject != principal.subject) {
+        if login
+            .step_up_subject
+            .is_some_and(|subject| subject != principal.subject)
+        {
             return Err(Error::Mismatch("another user authenticated"));
         }
         Ok((principal, login.return_to))
@@ -259,7 +280,9 @@ impl Provider {
     ) -> Result<&'a TokenClaims, Error> {
         let verify = move |client: &ConfiguredClient| {
             let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
-            token.claims(&verifier, nonce).map_err(|error| Error::Token(error_chain(&error)))
+            token
+                .claims(&verifier, nonce)
+                .map_err(|error| Error::Token(error_chain(&error)))
         };
         let known = self.client(Self::METADATA_MAX_AGE).await?;
         let result = verify(&known);
@@ -267,41 +290,66 @@ impl Provider {
             return result;
         }
         let newest = self.client(Self::METADATA_MIN_AGE).await?;
-        if Arc::ptr_eq(&newest, &known) { result } else { verify(&newest) }
+        if Arc::ptr_eq(&newest, &known) {
+            result
+        } else {
+            verify(&newest)
+        }
     }
 
-    fn principal(&self, claims: &TokenClaims, address: IpAddr, is_step_up: bool) -> Result<Principal, Error> {
+    fn principal(
+        &self,
+        claims: &TokenClaims,
+        address: IpAddr,
+        is_step_up: bool,
+    ) -> Result<Principal, Error> {
         let now = clock::now().0 / 1_000;
         if let Some(not_before) = claims.additional_claims().all.get("nbf")
-            && not_before.as_i64().is_none_or(|seconds| seconds > now + Self::MAX_CLOCK_SKEW_SECONDS)
+            && not_before
+                .as_i64()
+                .is_none_or(|seconds| seconds > now + Self::MAX_CLOCK_SKEW_SECONDS)
         {
             return Err(Error::Token("not valid yet".to_owned()));
         }
         let age = claims.auth_time().map(|time| now - time.timestamp());
         if is_step_up && age.is_none_or(|age| age.abs() > Self::MAX_CLOCK_SKEW_SECONDS) {
-            return Err(Error::Token("the user didn't authenticate again".to_owned()));
+            return Err(Error::Token(
+                "the user didn't authenticate again".to_owned(),
+            ));
         }
         // The provider may have authenticated the user long ago.
         let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
         let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
-        let groups: BTreeSet<String> = match claims.additional_claims().all.get(&self.config.groups_claim) {
-            Some(Value::Array(groups)) => {
-                groups.iter().filter_map(Value::as_str).map(str::to_owned).collect()
-            }
+        let groups: BTreeSet<String> = match claims
+            .additional_claims()
+            .all
+            .get(&self.config.groups_claim)
+        {
+            Some(Value::Array(groups)) => groups
+                .iter()
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect(),
             Some(Value::String(group)) => BTreeSet::from([group.clone()]),
             _ => BTreeSet::new(),
         };
         let subject = self.subject(claims.subject())?;
         let role_checked_at = Instant::now();
         let roles = self.roles.read();
-        let (role, approver) =
-            roles.highest_role(claims.subject(), &groups).ok_or_else(|| Error::NoRole(subject.clone()))?;
+        let (role, approver) = roles
+            .highest_role(claims.subject(), &groups)
+            .ok_or_else(|| Error::NoRole(subject.clone()))?;
         let is_printable =
             |name: &&str| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
         let name = claims.preferred_username().map(|name| name.as_str());
         let name = name.filter(is_printable).unwrap_or(claims.subject());
         let principal = Principal::new(AuthMode::Oidc, subject, name, role, address);
-        Ok(Principal { approver, authenticated_at, role_checked_at, ..principal })
+        Ok(Principal {
+            approver,
+            authenticated_at,
+            role_checked_at,
+            ..principal
+        })
     }
 
     /// The subject of a principal. Subjects of different providers never collide.
@@ -315,15 +363,26 @@ impl Provider {
     /// A client with the provider's endpoints and keys, from the cache if they are not older than `max_age`.
     async fn client(&self, max_age: Duration) -> Result<Arc<ConfiguredClient>, Error> {
         let mut cache = self.client_cache.lock().await;
-        if let Some((client, _)) = cache.as_ref().filter(|(_, fetched_at)| fetched_at.elapsed() < max_age) {
+        if let Some((client, _)) = cache
+            .as_ref()
+            .filter(|(_, fetched_at)| fetched_at.elapsed() < max_age)
+        {
             return Ok(client.clone());
         }
-        let Oidc { issuer, client_id, client_secret, redirect_url, .. } = self.config.clone();
+        let Oidc {
+            issuer,
+            client_id,
+            client_secret,
+            redirect_url,
+            ..
+        } = self.config.clone();
         let issuer = IssuerUrl::new(issuer).map_err(provider_error)?;
         let redirect_url = RedirectUrl::new(redirect_url).map_err(provider_error)?;
         let http = self.http.clone();
         let http = move |request| send_request(http.clone(), request);
-        let metadata = CoreProviderMetadata::discover_async(issuer, &http).await.map_err(provider_error)?;
+        let metadata = CoreProviderMetadata::discover_async(issuer, &http)
+            .await
+            .map_err(provider_error)?;
         let secret = client_secret.map(|secret| ClientSecret::new(secret.expose().to_owned()));
         let client = Client::from_provider_metadata(metadata, ClientId::new(client_id), secret);
         let client = Arc::new(client.set_redirect_uri(redirect_url));
@@ -337,7 +396,10 @@ fn provider_error(error: impl std::error::Error + 'static) -> Error {
 }
 
 /// Owns the client, because the future must not borrow.
-async fn send_request(client: reqwest::Client, request: HttpRequest) -> Result<HttpResponse, RequestError> {
+async fn send_request(
+    client: reqwest::Client,
+    request: HttpRequest,
+) -> Result<HttpResponse, RequestError> {
     let mut response = client.execute(reqwest::Request::try_from(request)?).await?;
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
@@ -366,7 +428,13 @@ mod tests {
     async fn pending_login_expires() {
         let toml = "mode = 'oidc'\n[oidc]\nissuer = 'http://127.0.0.1:1'\nclient_id = 'zooscope'\n\
                     redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = { admin = ['zk'] }";
-        let provider = Provider::new(crate::config::auth::tests::check(toml).unwrap().oidc.unwrap()).unwrap();
+        let provider = Provider::new(
+            crate::config::auth::tests::check(toml)
+                .unwrap()
+                .oidc
+                .unwrap(),
+        )
+        .unwrap();
         let address = crate::auth::tests::LOCALHOST;
         for (age, is_known) in [(Duration::ZERO, true), (Provider::LOGIN_LIFETIME, false)] {
             let login = PendingLogin {
@@ -378,13 +446,27 @@ mod tests {
                 address,
                 started_at: Instant::now().checked_sub(age).unwrap(),
             };
-            provider.pending_logins.lock().insert(sha256(b"state"), login);
-            let callback =
-                Callback { code: Some("code".into()), state: Some("state".into()), iss: None, error: None };
-            match provider.finish_login(callback, Some("browser"), address).await.unwrap_err() {
+            provider
+                .pending_logins
+                .lock()
+                .insert(sha256(b"state"), login);
+            let callback = Callback {
+                code: Some("code".into()),
+                state: Some("state".into()),
+                iss: None,
+                error: None,
+            };
+            match provider
+                .finish_login(callback, Some("browser"), address)
+                .await
+                .unwrap_err()
+            {
                 // A known login continues with a request to the provider, which isn't there.
                 Error::Provider(_) => assert!(is_known),
-                error => assert!(!is_known && matches!(error, Error::Mismatch("unknown state")), "{error}"),
+                error => assert!(
+                    !is_known && matches!(error, Error::Mismatch("unknown state")),
+                    "{error}"
+                ),
             }
         }
     }

@@ -38,16 +38,17 @@ impl Phc {
     /// Parses a hash. The error doesn't contain the text, which may be a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let advice = "create it with `zooscope hash-password`";
-        let hash = PasswordHash::new(text)
-            .map_err(|_| format!("`password` must be a password hash, not the password itself; {advice}"))?;
+        let hash = PasswordHash::new(text).map_err(|_| {
+            format!("`password` must be a password hash, not the password itself; {advice}")
+        })?;
         if hash.algorithm.as_str() != "argon2id" {
             return Err(format!("`password` is not an Argon2id hash; {advice}"));
         }
         if hash.salt.is_none() || hash.hash.is_none_or(|hash| hash.len() < 32) {
             return Err(format!("`password` is an incomplete hash; {advice}"));
         }
-        let params =
-            Params::try_from(&hash).map_err(|_| format!("`password` has invalid parameters; {advice}"))?;
+        let params = Params::try_from(&hash)
+            .map_err(|_| format!("`password` has invalid parameters; {advice}"))?;
         if hash.version != Some(19)
             || params.m_cost() < MEMORY_KIB
             || params.t_cost() < PASSES
@@ -62,7 +63,11 @@ impl Phc {
                 "`password` is too expensive to verify (maximum: m={MAX_MEMORY_KIB},t={MAX_PASSES}); {advice}"
             ));
         }
-        Ok(Self { text: text.to_owned(), memory: params.m_cost(), passes: params.t_cost() })
+        Ok(Self {
+            text: text.to_owned(),
+            memory: params.m_cost(),
+            passes: params.t_cost(),
+        })
     }
 
     pub fn hash(password: &str) -> Result<Self, String> {
@@ -75,10 +80,12 @@ impl Phc {
     }
 
     fn hash_with(password: &str, memory: u32, passes: u32) -> Result<Self, String> {
-        let params = Params::new(memory, passes, LANES, Some(32)).map_err(|error| error.to_string())?;
+        let params =
+            Params::new(memory, passes, LANES, Some(32)).map_err(|error| error.to_string())?;
         let argon = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-        let hash: PasswordHash =
-            argon.hash_password(password.as_bytes()).map_err(|error| error.to_string())?;
+        let hash: PasswordHash = argon
+            .hash_password(password.as_bytes())
+            .map_err(|error| error.to_string())?;
         Self::parse(&hash.to_string())
     }
 
@@ -88,9 +95,15 @@ impl Phc {
 
     /// `memory` is a buffer that callers reuse.
     fn verify(&self, password: &str, memory: &mut Vec<Block>) -> bool {
-        let Ok(hash) = PasswordHash::new(&self.text) else { return false };
-        let (Some(salt), Some(expected)) = (&hash.salt, &hash.hash) else { return false };
-        let Ok(params) = Params::try_from(&hash) else { return false };
+        let Ok(hash) = PasswordHash::new(&self.text) else {
+            return false;
+        };
+        let (Some(salt), Some(expected)) = (&hash.salt, &hash.hash) else {
+            return false;
+        };
+        let Ok(params) = Params::try_from(&hash) else {
+            return false;
+        };
         let blocks = params.block_count();
         if memory.len() < blocks {
             memory.resize(blocks, Block::default());
@@ -141,9 +154,18 @@ impl Verifier {
     }
 
     /// `phc` is `None` for an unknown user.
-    pub async fn verify(&self, phc: Option<&Phc>, password: Zeroizing<String>) -> Result<bool, Busy> {
+    pub async fn verify(
+        &self,
+        phc: Option<&Phc>,
+        password: Zeroizing<String>,
+    ) -> Result<bool, Busy> {
         let waiting = self.waiting.try_acquire().map_err(|_| Busy)?;
-        let permit = self.running.clone().acquire_owned().await.map_err(|_| Busy)?;
+        let permit = self
+            .running
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(|_| Busy)?;
         drop(waiting);
         let user_exists = phc.is_some();
         let phc = phc.unwrap_or(&self.dummy_hash).clone();
@@ -171,7 +193,9 @@ mod tests {
         let phc = Phc::hash("correct horse").unwrap();
         assert!(phc.as_str().starts_with("$argon2id$v=19$m=19456,t=2,p=1$"));
         let mut memory = Vec::new();
-        assert!(phc.verify("correct horse", &mut memory) && !phc.verify("correct horsf", &mut memory));
+        assert!(
+            phc.verify("correct horse", &mut memory) && !phc.verify("correct horsf", &mut memory)
+        );
         assert!(
             Argon2::default()
                 .verify_password(b"correct horse", &PasswordHash::new(phc.as_str()).unwrap())
@@ -200,7 +224,10 @@ mod tests {
         ] {
             let error = Phc::parse(&weak).expect_err(&weak);
             assert!(error.contains("hash-password"), "{error}");
-            assert!(weak.is_empty() || !error.contains(&weak), "the error contains the text");
+            assert!(
+                weak.is_empty() || !error.contains(&weak),
+                "the error contains the text"
+            );
         }
     }
 
@@ -208,8 +235,11 @@ mod tests {
     async fn unknown_user_is_verified_and_rejected() {
         let phc = Phc::hash("correct horse").unwrap();
         let verifier = Verifier::new(std::iter::once(&phc)).unwrap();
-        let verify =
-            async |phc, password: &str| verifier.verify(phc, Zeroizing::new(password.to_owned())).await;
+        let verify = async |phc, password: &str| {
+            verifier
+                .verify(phc, Zeroizing::new(password.to_owned()))
+                .await
+        };
         assert_eq!(verify(Some(&phc), "correct horse").await, Ok(true));
         assert_eq!(verify(Some(&phc), "wrong").await, Ok(false));
         assert_eq!(verify(None, "correct horse").await, Ok(false));
@@ -221,8 +251,14 @@ mod tests {
         let phc = Phc::hash("correct horse").unwrap();
         let verifier = Verifier::new(std::iter::once(&phc)).unwrap();
         let all = u32::try_from(verifier.running.available_permits()).unwrap();
-        let permits = verifier.running.clone().acquire_many_owned(all).await.unwrap();
-        let verify = || Box::pin(verifier.verify(Some(&phc), Zeroizing::new("correct horse".to_owned())));
+        let permits = verifier
+            .running
+            .clone()
+            .acquire_many_owned(all)
+            .await
+            .unwrap();
+        let verify =
+            || Box::pin(verifier.verify(Some(&phc), Zeroizing::new("correct horse".to_owned())));
         let mut waiting: Vec<_> = (0..Verifier::MAX_WAITING).map(|_| verify()).collect();
         for verification in &mut waiting {
             assert!(futures::poll!(verification).is_pending());

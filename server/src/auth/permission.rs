@@ -58,7 +58,12 @@ const DEFINITIONS: [(Permission, &str, Role, bool); 24] = [
     (Permission::SetData, "set_data", Role::Admin, true),
     (Permission::SetAcl, "set_acl", Role::Admin, true),
     (Permission::Other, "other", Role::Admin, true),
-    (Permission::DeclareRecipe, "declare_recipe", Role::Admin, false),
+    (
+        Permission::DeclareRecipe,
+        "declare_recipe",
+        Role::Admin,
+        false,
+    ),
     (Permission::TryRecipe, "try_recipe", Role::Operator, false),
     (Permission::Freeze, "freeze", Role::Operator, false),
     (Permission::Unfreeze, "thaw", Role::Admin, false),
@@ -91,7 +96,11 @@ impl Permission {
         if role >= self.min_role() {
             return Ok(());
         }
-        Err(format!("`{}` needs the role {}; yours is {role}", self.name(), self.min_role()))
+        Err(format!(
+            "`{}` needs the role {}; yours is {role}",
+            self.name(),
+            self.min_role()
+        ))
     }
 
     /// Whether it writes to ZooKeeper.
@@ -118,7 +127,9 @@ impl Permission {
             Action::Put(_) => Self::Put,
             Action::Restore(_) => Self::Restore,
             Action::Batch(batch) if batch.actions.is_empty() => Self::Other,
-            Action::Batch(batch) => return batch.actions.iter().flat_map(Self::for_action).collect(),
+            Action::Batch(batch) => {
+                return batch.actions.iter().flat_map(Self::for_action).collect();
+            }
         }])
     }
 }
@@ -130,7 +141,10 @@ pub fn named_paths(action: &Action) -> BTreeSet<ZnodePath> {
 
 /// The paths that a plan reads, checks or writes.
 pub fn plan_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
-    plan.steps.iter().flat_map(step_paths).chain(action_paths(&plan.action))
+    plan.steps
+        .iter()
+        .flat_map(step_paths)
+        .chain(action_paths(&plan.action))
 }
 
 /// The paths of a plan with their parents.
@@ -162,13 +176,40 @@ fn action_paths(action: &Action) -> Vec<&ZnodePath> {
         | Action::Delete(target)
         | Action::DeleteTree(target)
         | Action::SetData(SetData { target, data: _ })
-        | Action::SetAcl(SetAcl { target, acl_version: _, acl: _ })
-        | Action::Requeue(Requeue { target, to: _, priority: _, not_before: _ })
-        | Action::GiveBack(GiveBack { target, to: _, force: _ }) => vec![&target.path],
-        Action::DeadLetter(DeadLetter { target, to }) => [&target.path].into_iter().chain(to).collect(),
-        Action::Put(Put { queue, data: _, priority: _, not_before: _, id: _ }) => vec![queue],
-        Action::Create(Create { path, data: _, mode: _ }) => vec![path],
-        Action::Evict(SessionTarget { session: _ }) | Action::Restore(Restore { audit_id: _ }) => Vec::new(),
+        | Action::SetAcl(SetAcl {
+            target,
+            acl_version: _,
+            acl: _,
+        })
+        | Action::Requeue(Requeue {
+            target,
+            to: _,
+            priority: _,
+            not_before: _,
+        })
+        | Action::GiveBack(GiveBack {
+            target,
+            to: _,
+            force: _,
+        }) => vec![&target.path],
+        Action::DeadLetter(DeadLetter { target, to }) => {
+            [&target.path].into_iter().chain(to).collect()
+        }
+        Action::Put(Put {
+            queue,
+            data: _,
+            priority: _,
+            not_before: _,
+            id: _,
+        }) => vec![queue],
+        Action::Create(Create {
+            path,
+            data: _,
+            mode: _,
+        }) => vec![path],
+        Action::Evict(SessionTarget { session: _ }) | Action::Restore(Restore { audit_id: _ }) => {
+            Vec::new()
+        }
         Action::Batch(Batch { actions }) => actions.iter().flat_map(action_paths).collect(),
     }
 }
@@ -181,14 +222,37 @@ fn step_paths(step: &Step) -> Vec<&ZnodePath> {
         | Step::RequestRelease { path, version: _ }
         | Step::TryLock { path }
         | Step::Check { path, version: _ }
-        | Step::SetData { path, version: _, sha256: _, size: _ }
-        | Step::SetAcl { path, acl_version: _, acl: _ }
-        | Step::Recreate { path, sha256: _, size: _ } => vec![path],
+        | Step::SetData {
+            path,
+            version: _,
+            sha256: _,
+            size: _,
+        }
+        | Step::SetAcl {
+            path,
+            acl_version: _,
+            acl: _,
+        }
+        | Step::Recreate {
+            path,
+            sha256: _,
+            size: _,
+        } => vec![path],
         Step::Move { from, prefix: path }
         | Step::Rename { from, path }
         | Step::CreateDirectory { path, acl_of: from }
-        | Step::Create { prefix: path, data: _, acl_of: from, mode: _ } => vec![from, path],
-        Step::CreateOrigin { path, of, queue, prefix } => vec![path, of, queue, prefix],
+        | Step::Create {
+            prefix: path,
+            data: _,
+            acl_of: from,
+            mode: _,
+        } => vec![from, path],
+        Step::CreateOrigin {
+            path,
+            of,
+            queue,
+            prefix,
+        } => vec![path, of, queue, prefix],
     }
 }
 
@@ -204,8 +268,11 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
             ancestor = container.parent();
         }
     }
-    let parents: Vec<_> =
-        paths.iter().filter(|path| !containers.contains(path)).filter_map(ZnodePath::parent).collect();
+    let parents: Vec<_> = paths
+        .iter()
+        .filter(|path| !containers.contains(path))
+        .filter_map(ZnodePath::parent)
+        .collect();
     paths.extend(parents);
     paths
 }
@@ -221,7 +288,12 @@ mod tests {
     }
 
     fn target(text: &str) -> Target {
-        Target { path: path(text), czxid: Zxid(1), version: 0, session: None }
+        Target {
+            path: path(text),
+            czxid: Zxid(1),
+            version: 0,
+            session: None,
+        }
     }
 
     #[test]
@@ -230,27 +302,48 @@ mod tests {
             assert_eq!(DEFINITIONS[permission as usize].0, permission);
             assert_eq!(Permission::from_name(permission.name()), Some(permission));
         }
-        assert!(Permission::all().filter(|each| each.writes()).all(|each| each.min_role() > Role::Viewer));
+        assert!(
+            Permission::all()
+                .filter(|each| each.writes())
+                .all(|each| each.min_role() > Role::Viewer)
+        );
     }
 
     #[test]
     fn action_needs_permission_of_its_type() {
         let release = Action::Release(target("/a/b"));
-        assert_eq!(Permission::for_action(&release), BTreeSet::from([Permission::Release]));
-        let evict = Action::Evict(SessionTarget { session: SessionId(1) });
+        assert_eq!(
+            Permission::for_action(&release),
+            BTreeSet::from([Permission::Release])
+        );
+        let evict = Action::Evict(SessionTarget {
+            session: SessionId(1),
+        });
         let both = BTreeSet::from([Permission::Evict, Permission::Release]);
         assert_eq!(Permission::for_action(&evict), both);
         let batch = |actions| Action::Batch(Batch { actions });
         let delete = Action::Delete(target("/a/c"));
         let expected = BTreeSet::from([Permission::Delete, Permission::Release]);
-        assert_eq!(Permission::for_action(&batch(vec![release, delete])), expected);
-        assert_eq!(Permission::for_action(&batch(Vec::new())), BTreeSet::from([Permission::Other]));
+        assert_eq!(
+            Permission::for_action(&batch(vec![release, delete])),
+            expected
+        );
+        assert_eq!(
+            Permission::for_action(&batch(Vec::new())),
+            BTreeSet::from([Permission::Other])
+        );
     }
 
     #[test]
     fn named_paths_include_targets_and_their_parents() {
-        let letter = DeadLetter { target: target("/q/item"), to: Some(path("/letters/q")) };
+        let letter = DeadLetter {
+            target: target("/q/item"),
+            to: Some(path("/letters/q")),
+        };
         let expected = ["/q/item", "/q", "/letters/q", "/letters"].map(path);
-        assert_eq!(named_paths(&Action::DeadLetter(letter)), BTreeSet::from(expected));
+        assert_eq!(
+            named_paths(&Action::DeadLetter(letter)),
+            BTreeSet::from(expected)
+        );
     }
 }

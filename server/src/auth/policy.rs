@@ -102,7 +102,9 @@ impl Rule {
     }
 
     fn denies(&self, role: Role, permission: Permission) -> bool {
-        self.deny.iter().any(|(denied, permissions)| role <= *denied && permissions.contains(&permission))
+        self.deny
+            .iter()
+            .any(|(denied, permissions)| role <= *denied && permissions.contains(&permission))
     }
 
     fn allows(&self, role: Role, permission: Permission) -> bool {
@@ -125,14 +127,18 @@ impl Policy {
         }
         // `allow` and `require` apply only to writes.
         if !permission.writes() {
-            return permission.check_role(role).map(|()| Requirements::default());
+            return permission
+                .check_role(role)
+                .map(|()| Requirements::default());
         }
         match self.most_specific(cluster, path, |rule| rule.allow.is_some()) {
             None => permission.check_role(role)?,
             Some(rule) if rule.allows(role, permission) => {}
             Some(rule) => {
                 let (path, name) = (&rule.path, permission.name());
-                return Err(format!("the rule for `{path}` does not allow `{name}` to the role {role}"));
+                return Err(format!(
+                    "the rule for `{path}` does not allow `{name}` to the role {role}"
+                ));
             }
         }
         let applies = |rule: &Rule| rule.require.is_some() && rule.applies_to.contains(&permission);
@@ -152,7 +158,9 @@ impl Policy {
     ) -> bool {
         let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
         // `view` is in `allow` only through `*`.
-        rule.is_some_and(|rule| rule.allows(role, permission) && !rule.allows(role, Permission::View))
+        rule.is_some_and(|rule| {
+            rule.allows(role, permission) && !rule.allows(role, Permission::View)
+        })
     }
 
     /// Of equally specific rules, the first wins.
@@ -162,7 +170,11 @@ impl Policy {
         path: &ZnodePath,
         filter: impl Fn(&Rule) -> bool,
     ) -> Option<&Rule> {
-        let rules = self.rules.iter().rev().filter(|rule| rule.matches(cluster, path) && filter(rule));
+        let rules = self
+            .rules
+            .iter()
+            .rev()
+            .filter(|rule| rule.matches(cluster, path) && filter(rule));
         rules.max_by_key(|rule| rule.specificity())
     }
 
@@ -176,41 +188,63 @@ impl Policy {
     ) -> Option<String> {
         let mut rules = self.rules.iter().filter(|rule| rule.matches(cluster, path));
         let rule = rules.find(|rule| rule.denies(role, permission))?;
-        Some(format!("the rule for `{}` denies `{}` to the role {role}", rule.path, permission.name()))
+        Some(format!(
+            "the rule for `{}` denies `{}` to the role {role}",
+            rule.path,
+            permission.name()
+        ))
     }
 
     /// Whether a rule allows this at some path of a cluster.
     pub fn allows_anywhere(&self, role: Role, permission: Permission, cluster: &str) -> bool {
-        self.rules.iter().any(|rule| glob_matches(&rule.cluster, cluster) && rule.allows(role, permission))
+        self.rules
+            .iter()
+            .any(|rule| glob_matches(&rule.cluster, cluster) && rule.allows(role, permission))
     }
 
     pub fn visibility(&self, role: Role, cluster: &str) -> Visibility {
         let matches_cluster = |pattern: &str| glob_matches(pattern, cluster);
         let denied = |permission| {
-            let rules = self.rules.iter().filter(move |rule| rule.denies(role, permission));
-            rules.filter(move |rule| matches_cluster(&rule.cluster)).map(|rule| rule.path.clone())
+            let rules = self
+                .rules
+                .iter()
+                .filter(move |rule| rule.denies(role, permission));
+            rules
+                .filter(move |rule| matches_cluster(&rule.cluster))
+                .map(|rule| rule.path.clone())
         };
-        let masks = self.masks.iter().filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
+        let masks = self
+            .masks
+            .iter()
+            .filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
         Visibility {
             hidden: denied(Permission::View).collect(),
-            masked: masks.map(|mask| mask.path.clone()).chain(denied(Permission::ViewData)).collect(),
+            masked: masks
+                .map(|mask| mask.path.clone())
+                .chain(denied(Permission::ViewData))
+                .collect(),
         }
     }
 
     /// Whether a role that may not see an item could see it as a dead letter, or read its path from the `origin` znode of the dead letter.
     pub fn exposes_dead_letter(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
         let dead_letter = origin.parent().unwrap_or_else(ZnodePath::root);
-        Role::ALL.into_iter().map(|role| self.visibility(role, cluster)).any(|visibility| {
-            let reveals_path = visibility.can_see(&dead_letter) || visibility.can_see_data(origin);
-            !visibility.can_see(item) && reveals_path
-                || !visibility.can_see_data(item) && visibility.can_see_data(&dead_letter)
-        })
+        Role::ALL
+            .into_iter()
+            .map(|role| self.visibility(role, cluster))
+            .any(|visibility| {
+                let reveals_path =
+                    visibility.can_see(&dead_letter) || visibility.can_see_data(origin);
+                !visibility.can_see(item) && reveals_path
+                    || !visibility.can_see_data(item) && visibility.can_see_data(&dead_letter)
+            })
     }
 
     /// Whether a role may see everything in all clusters.
     pub fn is_unrestricted(&self, role: Role) -> bool {
-        let hides =
-            |rule: &Rule| rule.denies(role, Permission::View) || rule.denies(role, Permission::ViewData);
+        let hides = |rule: &Rule| {
+            rule.denies(role, Permission::View) || rule.denies(role, Permission::ViewData)
+        };
         !self.rules.iter().any(hides) && !self.masks.iter().any(|mask| role < mask.min_role)
     }
 }
@@ -221,7 +255,9 @@ mod tests {
     use crate::config::policy::tests::policy;
 
     fn allows(policy: &Policy, role: Role, permission: Permission, path: &str) -> bool {
-        policy.check(role, permission, "c", &ZnodePath::parse(path).unwrap()).is_ok()
+        policy
+            .check(role, permission, "c", &ZnodePath::parse(path).unwrap())
+            .is_ok()
     }
 
     #[test]
@@ -229,7 +265,11 @@ mod tests {
         for permission in Permission::all() {
             for role in Role::ALL {
                 let allowed = allows(&Policy::default(), role, permission, "/a");
-                assert_eq!(allowed, role >= permission.min_role(), "{role} {permission:?}");
+                assert_eq!(
+                    allowed,
+                    role >= permission.min_role(),
+                    "{role} {permission:?}"
+                );
             }
         }
     }
@@ -263,7 +303,11 @@ mod tests {
             (Admin, Permission::Delete, "/only/x", true),
             (Viewer, Permission::View, "/locks/a", true),
         ] {
-            assert_eq!(allows(&policy, role, permission, path), allowed, "{role} {permission:?} {path}");
+            assert_eq!(
+                allows(&policy, role, permission, path),
+                allowed,
+                "{role} {permission:?} {path}"
+            );
         }
     }
 
@@ -276,11 +320,23 @@ mod tests {
         );
         let path = ZnodePath::parse("/a/b").unwrap();
         let min_role = |cluster: &str| {
-            let allowed = |role: &Role| policy.check(*role, Permission::Release, cluster, &path).is_ok();
+            let allowed = |role: &Role| {
+                policy
+                    .check(*role, Permission::Release, cluster, &path)
+                    .is_ok()
+            };
             Role::ALL.into_iter().filter(allowed).min()
         };
-        assert_eq!(min_role("c"), None, "the last rule, which names the cluster");
-        assert_eq!(min_role("d"), Some(Role::Operator), "the first rule for all clusters");
+        assert_eq!(
+            min_role("c"),
+            None,
+            "the last rule, which names the cluster"
+        );
+        assert_eq!(
+            min_role("d"),
+            Some(Role::Operator),
+            "the first rule for all clusters"
+        );
     }
 
     #[test]
@@ -290,14 +346,34 @@ mod tests {
              [[policy]]\npath = '/a/b/**'\nactions = ['delete']\nrequire = { reason = true }",
         );
         let requirements = |permission, path: &str| {
-            policy.check(Role::Admin, permission, "c", &ZnodePath::parse(path).unwrap()).unwrap()
+            policy
+                .check(
+                    Role::Admin,
+                    permission,
+                    "c",
+                    &ZnodePath::parse(path).unwrap(),
+                )
+                .unwrap()
         };
-        assert!(requirements(Permission::Release, "/a/b/c").tickets.contains("INC-*"));
+        assert!(
+            requirements(Permission::Release, "/a/b/c")
+                .tickets
+                .contains("INC-*")
+        );
         assert_eq!(
             requirements(Permission::Delete, "/a/b/c"),
-            Requirements { reason: true, ..Requirements::default() }
+            Requirements {
+                reason: true,
+                ..Requirements::default()
+            }
         );
-        assert_eq!(requirements(Permission::Release, "/b"), Requirements::default());
-        assert_eq!(requirements(Permission::View, "/a/b"), Requirements::default());
+        assert_eq!(
+            requirements(Permission::Release, "/b"),
+            Requirements::default()
+        );
+        assert_eq!(
+            requirements(Permission::View, "/a/b"),
+            Requirements::default()
+        );
     }
 }

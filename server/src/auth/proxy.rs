@@ -18,17 +18,25 @@ pub(super) fn authenticate(
     peer: IpAddr,
     address: IpAddr,
 ) -> Result<Principal, Refusal> {
-    let names = [Some(&config.user_header), config.groups_header.as_ref(), Some(&config.secret_header)];
+    let names = [
+        Some(&config.user_header),
+        config.groups_header.as_ref(),
+        Some(&config.secret_header),
+    ];
     let refused = |detail: &str| Err(Refusal::new(RefusalCode::NotSignedIn, detail));
     if !contains_address(&config.from, peer) {
         return refused("this console can only be reached through its proxy");
     }
     // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
     let has_lookalike = |name: &String| {
-        headers.keys().any(|other| other != name.as_str() && other.as_str().replace('_', "-") == *name)
+        headers
+            .keys()
+            .any(|other| other != name.as_str() && other.as_str().replace('_', "-") == *name)
     };
     if names.into_iter().flatten().any(has_lookalike) {
-        return refused("the request has a header that resembles the proxy's; make the proxy remove it");
+        return refused(
+            "the request has a header that resembles the proxy's; make the proxy remove it",
+        );
     }
     let read = |name: &String| single_header(headers, name).map(str::trim);
     if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(secret)) {
@@ -42,8 +50,13 @@ pub(super) fn authenticate(
     }
     let groups: BTreeSet<String> = match &config.groups_header {
         Some(name) if headers.contains_key(name.as_str()) => {
-            let Some(line) = read(name) else { return refused("the proxy sent two headers with groups") };
-            line.split(',').map(|group| group.trim().to_owned()).filter(|group| !group.is_empty()).collect()
+            let Some(line) = read(name) else {
+                return refused("the proxy sent two headers with groups");
+            };
+            line.split(',')
+                .map(|group| group.trim().to_owned())
+                .filter(|group| !group.is_empty())
+                .collect()
         }
         _ => BTreeSet::new(),
     };
@@ -51,8 +64,17 @@ pub(super) fn authenticate(
         let detail = "you have no role here; see `auth.proxy.roles` in the configuration";
         return Err(Refusal::new(RefusalCode::Forbidden, detail));
     };
-    let principal = Principal::new(AuthMode::Proxy, format!("proxy:{user}"), user, role, address);
-    Ok(Principal { approver, ..principal })
+    let principal = Principal::new(
+        AuthMode::Proxy,
+        format!("proxy:{user}"),
+        user,
+        role,
+        address,
+    );
+    Ok(Principal {
+        approver,
+        ..principal
+    })
 }
 
 #[cfg(test)]
@@ -83,8 +105,11 @@ pub(super) mod tests {
     fn ambiguous_or_foreign_proxy_headers_are_rejected() {
         let config = config();
         let secret = ("x-proxy-secret", "0123456789abcdef");
-        let (ann, bob, zk) =
-            (("x-forwarded-user", "ann"), ("x-forwarded-user", "bob"), ("x-forwarded-groups", "a, zk"));
+        let (ann, bob, zk) = (
+            ("x-forwarded-user", "ann"),
+            ("x-forwarded-user", "bob"),
+            ("x-forwarded-groups", "a, zk"),
+        );
         let proxy = "10.0.0.1";
         let cases: &[Case] = &[
             (proxy, &[secret, ann, zk], Some(Role::Admin)),
@@ -96,7 +121,11 @@ pub(super) mod tests {
             ("127.0.0.1", &[secret, ann, zk], None),
             ("::1", &[secret, ann, zk], None),
             (proxy, &[ann, zk], None),
-            (proxy, &[("x-proxy-secret", "0123456789abcdeg"), ann, zk], None),
+            (
+                proxy,
+                &[("x-proxy-secret", "0123456789abcdeg"), ann, zk],
+                None,
+            ),
             (proxy, &[("x-proxy-secret", ""), ann, zk], None),
             (proxy, &[secret, secret, ann, zk], None),
             (proxy, &[secret, ann], None),
@@ -105,9 +134,21 @@ pub(super) mod tests {
             (proxy, &[secret, ann, zk, zk], None),
             (proxy, &[secret, ("x-forwarded-user", "ann, bob"), zk], None),
             (proxy, &[secret, ("x-forwarded-user", ""), zk], None),
-            (proxy, &[secret, ann, zk, ("x_forwarded_user", "root")], None),
-            (proxy, &[secret, ann, zk, ("x-forwarded_user", "root")], None),
-            (proxy, &[secret, ann, zk, ("x_forwarded_groups", "zk")], None),
+            (
+                proxy,
+                &[secret, ann, zk, ("x_forwarded_user", "root")],
+                None,
+            ),
+            (
+                proxy,
+                &[secret, ann, zk, ("x-forwarded_user", "root")],
+                None,
+            ),
+            (
+                proxy,
+                &[secret, ann, zk, ("x_forwarded_groups", "zk")],
+                None,
+            ),
             (proxy, &[secret, ann, ("x-forwarded-groups", "ZK")], None),
             (proxy, &[secret, ann, ("x-forwarded-groups", "zk2")], None),
             (proxy, &[secret, ("x-forwarded-user", "user:bob")], None),
@@ -116,8 +157,9 @@ pub(super) mod tests {
         ];
         for (peer, pairs, role) in cases {
             let peer: IpAddr = peer.parse().unwrap();
-            let found =
-                authenticate(&config, &headers(pairs), peer, peer).ok().map(|principal| principal.role);
+            let found = authenticate(&config, &headers(pairs), peer, peer)
+                .ok()
+                .map(|principal| principal.role);
             assert_eq!(found, *role, "{peer} {pairs:?}");
         }
     }

@@ -65,8 +65,15 @@ struct SavedSession {
 impl SavedSession {
     fn new(key: SessionKey, session: &UserSession, settings: String) -> Self {
         let time = |at: Instant| clock::ago(at.elapsed());
-        let Principal { subject, name: user, role, mode, approver, authenticated_at, .. } =
-            session.principal.clone();
+        let Principal {
+            subject,
+            name: user,
+            role,
+            mode,
+            approver,
+            authenticated_at,
+            ..
+        } = session.principal.clone();
         Self {
             key,
             settings,
@@ -91,7 +98,14 @@ impl SavedSession {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
             Instant::now().checked_sub(Duration::from_millis(age))
         };
-        let Self { key, name: public_id, agent, address, idle, .. } = self;
+        let Self {
+            key,
+            name: public_id,
+            agent,
+            address,
+            idle,
+            ..
+        } = self;
         let principal = Principal {
             approver: self.approver,
             authenticated_at: self.authenticated_at.and_then(instant),
@@ -99,7 +113,15 @@ impl SavedSession {
             ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
         };
         let (started_at, last_used_at) = (instant(self.started_at)?, instant(self.last_used_at)?);
-        let session = UserSession { principal, public_id, agent, address, idle, started_at, last_used_at };
+        let session = UserSession {
+            principal,
+            public_id,
+            agent,
+            address,
+            idle,
+            started_at,
+            last_used_at,
+        };
         (settings(&session.principal) == self.settings).then_some((key, session))
     }
 }
@@ -118,11 +140,24 @@ impl Sessions {
         settings: impl Fn(&Principal) -> String,
     ) -> Self {
         let file = data_dir.join("sessions.json");
-        let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let saved = std::fs::read(&file)
+            .ok()
+            .and_then(|json| serde_json::from_slice(&json).ok());
         let saved: Vec<SavedSession> = saved.unwrap_or_default();
         let unsaved = AtomicBool::new(!saved.is_empty());
-        let sessions = Mutex::new(saved.into_iter().filter_map(|saved| saved.restore(&settings)).collect());
-        Self { idle, absolute, sessions, file: Mutex::new(file), unsaved }
+        let sessions = Mutex::new(
+            saved
+                .into_iter()
+                .filter_map(|saved| saved.restore(&settings))
+                .collect(),
+        );
+        Self {
+            idle,
+            absolute,
+            sessions,
+            file: Mutex::new(file),
+            unsaved,
+        }
     }
 
     pub(super) fn has_unsaved(&self) -> bool {
@@ -142,13 +177,20 @@ impl Sessions {
 
     /// Ends matching sessions, and returns how many.
     fn remove(&self, matches: impl Fn(&SessionKey, &UserSession) -> bool) -> usize {
-        let ended = self.sessions.lock().extract_if(|key, session| matches(key, session)).count();
+        let ended = self
+            .sessions
+            .lock()
+            .extract_if(|key, session| matches(key, session))
+            .count();
         // An ended session must not return after a crash. Deleting the file also works on a full disk.
         if ended > 0 {
             let file = self.file.lock();
-            let removed =
-                std::fs::remove_file(&*file).and_then(|()| file.parent().map_or(Ok(()), sync_folder));
-            if let Some(error) = removed.err().filter(|error| error.kind() != std::io::ErrorKind::NotFound) {
+            let removed = std::fs::remove_file(&*file)
+                .and_then(|()| file.parent().map_or(Ok(()), sync_folder));
+            if let Some(error) = removed
+                .err()
+                .filter(|error| error.kind() != std::io::ErrorKind::NotFound)
+            {
                 tracing::error!(%error, "cannot delete sessions.json; a restart may revive an ended session");
             }
             self.unsaved.store(true, Ordering::Relaxed);
@@ -165,7 +207,9 @@ impl Sessions {
         let mut sessions = self.sessions.lock();
         sessions.retain(|_, session| self.is_active(session, now));
         let is_own = |session: &UserSession| session.principal.subject == principal.subject;
-        if sessions.values().filter(|session| is_own(session)).count() >= Self::MAX_SESSIONS_PER_PERSON {
+        if sessions.values().filter(|session| is_own(session)).count()
+            >= Self::MAX_SESSIONS_PER_PERSON
+        {
             end_oldest(&mut sessions, is_own);
         }
         if sessions.len() >= Self::MAX_SESSIONS {
@@ -197,12 +241,18 @@ impl Sessions {
         }
         (session.last_used_at, session.address) = (now, address);
         self.unsaved.store(true, Ordering::Relaxed);
-        Some(Principal { address, ..session.principal.clone() })
+        Some(Principal {
+            address,
+            ..session.principal.clone()
+        })
     }
 
     /// Whether a session is active. Its idle time is not reset.
     pub fn is_valid(&self, key: &SessionKey) -> bool {
-        self.sessions.lock().get(key).is_some_and(|session| self.is_active(session, Instant::now()))
+        self.sessions
+            .lock()
+            .get(key)
+            .is_some_and(|session| self.is_active(session, Instant::now()))
     }
 
     pub fn end(&self, key: &SessionKey) {
@@ -220,7 +270,10 @@ impl Sessions {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let info = |(key, session): (&SessionKey, &UserSession)| {
             let (age, unused) = (now - session.started_at, now - session.last_used_at);
-            let left = session.idle.saturating_sub(unused).min(self.absolute.saturating_sub(age));
+            let left = session
+                .idle
+                .saturating_sub(unused)
+                .min(self.absolute.saturating_sub(age));
             SignInSession {
                 id: session.public_id.clone(),
                 current: principal.session == Some(*key),
@@ -235,14 +288,20 @@ impl Sessions {
         let is_own = |session: &UserSession| {
             session.principal.subject == principal.subject && self.is_active(session, now)
         };
-        let mut own: Vec<_> = sessions.iter().filter(|(_, session)| is_own(session)).map(info).collect();
+        let mut own: Vec<_> = sessions
+            .iter()
+            .filter(|(_, session)| is_own(session))
+            .map(info)
+            .collect();
         own.sort_by(|a, b| (a.unused_ms, &a.id).cmp(&(b.unused_ms, &b.id)));
         own
     }
 
     /// Ends matching sessions of a user, by their key and public id, and returns how many.
     pub fn end_for(&self, subject: &str, matches: impl Fn(&SessionKey, &str) -> bool) -> usize {
-        self.remove(|key, session| session.principal.subject == subject && matches(key, &session.public_id))
+        self.remove(|key, session| {
+            session.principal.subject == subject && matches(key, &session.public_id)
+        })
     }
 
     fn is_active(&self, session: &UserSession, now: Instant) -> bool {
@@ -251,9 +310,15 @@ impl Sessions {
     }
 }
 
-fn end_oldest(sessions: &mut HashMap<SessionKey, UserSession>, matches: impl Fn(&UserSession) -> bool) {
+fn end_oldest(
+    sessions: &mut HashMap<SessionKey, UserSession>,
+    matches: impl Fn(&UserSession) -> bool,
+) {
     let matching = sessions.iter().filter(|(_, session)| matches(session));
-    if let Some(key) = matching.min_by_key(|(_, session)| session.last_used_at).map(|(key, _)| *key) {
+    if let Some(key) = matching
+        .min_by_key(|(_, session)| session.last_used_at)
+        .map(|(key, _)| *key)
+    {
         sessions.remove(&key);
     }
 }
@@ -295,9 +360,13 @@ mod tests {
     #[test]
     fn sessions_per_person_are_limited() {
         let sessions = open(Duration::from_secs(60), Duration::from_secs(60));
-        let ids: Vec<_> = (0..25).map(|_| sessions.start(principal("ann", Role::Admin), "", None)).collect();
+        let ids: Vec<_> = (0..25)
+            .map(|_| sessions.start(principal("ann", Role::Admin), "", None))
+            .collect();
         assert_eq!(
-            ids.iter().filter(|id| sessions.find(id, LOCALHOST).is_some()).count(),
+            ids.iter()
+                .filter(|id| sessions.find(id, LOCALHOST).is_some())
+                .count(),
             Sessions::MAX_SESSIONS_PER_PERSON
         );
         assert!(sessions.find(&ids[24], LOCALHOST).is_some());
@@ -308,7 +377,11 @@ mod tests {
         let person = |subject| principal(subject, Role::Viewer);
         let sessions = open(Duration::from_secs(60), Duration::from_secs(600));
         let ids = ["one", "two", "three"].map(|agent| sessions.start(person("ann"), agent, None));
-        let other = sessions.start(person("bob"), &"x".repeat(1_000), Some(Duration::from_secs(300)));
+        let other = sessions.start(
+            person("bob"),
+            &"x".repeat(1_000),
+            Some(Duration::from_secs(300)),
+        );
         let remote = IpAddr::from([192, 0, 2, 7]);
         std::thread::sleep(Duration::from_millis(5));
         let ann = sessions.find(&ids[1], remote).unwrap();
@@ -321,18 +394,40 @@ mod tests {
         );
         assert!(listed.iter().all(|session| session.left_ms <= 60_000));
         assert!(
-            listed.iter().all(|session| ids.iter().all(|id| *id != session.id)),
+            listed
+                .iter()
+                .all(|session| ids.iter().all(|id| *id != session.id)),
             "this is not the secret id"
         );
-        assert!(listed.iter().all(|session| sessions.find(&session.id, LOCALHOST).is_none()));
+        assert!(
+            listed
+                .iter()
+                .all(|session| sessions.find(&session.id, LOCALHOST).is_none())
+        );
         let bob = sessions.list_for(&person("bob"));
-        assert!(bob[0].agent.len() == MAX_AGENT_CHARS && bob[0].left_ms > 60_000, "a longer idle time");
+        assert!(
+            bob[0].agent.len() == MAX_AGENT_CHARS && bob[0].left_ms > 60_000,
+            "a longer idle time"
+        );
 
-        assert_eq!(sessions.end_for("ann", |_, name| name == bob[0].id), 0, "Ann cannot end sessions of Bob");
-        assert_eq!(sessions.end_for("ann", |key, _| Some(*key) != ann.session), 2);
-        assert!(sessions.find(&ids[0], LOCALHOST).is_none() && sessions.find(&ids[1], LOCALHOST).is_some());
+        assert_eq!(
+            sessions.end_for("ann", |_, name| name == bob[0].id),
+            0,
+            "Ann cannot end sessions of Bob"
+        );
+        assert_eq!(
+            sessions.end_for("ann", |key, _| Some(*key) != ann.session),
+            2
+        );
+        assert!(
+            sessions.find(&ids[0], LOCALHOST).is_none()
+                && sessions.find(&ids[1], LOCALHOST).is_some()
+        );
         assert!(sessions.find(&other, LOCALHOST).is_some());
-        assert_eq!(sessions.end_for("ann", |key, _| Some(*key) == ann.session), 1);
+        assert_eq!(
+            sessions.end_for("ann", |key, _| Some(*key) == ann.session),
+            1
+        );
         assert!(sessions.list_for(&ann).is_empty());
     }
 }

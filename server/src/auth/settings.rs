@@ -75,7 +75,11 @@ pub struct Oidc {
 impl Auth {
     /// The part that cannot be reloaded.
     pub fn without_roles(&self) -> Self {
-        let mut fixed = Self { users: BTreeMap::new(), tokens: BTreeMap::new(), ..self.clone() };
+        let mut fixed = Self {
+            users: BTreeMap::new(),
+            tokens: BTreeMap::new(),
+            ..self.clone()
+        };
         let proxy = fixed.proxy.iter_mut().map(|proxy| &mut proxy.roles);
         let roles = proxy.chain(fixed.oidc.iter_mut().map(|oidc| &mut oidc.roles));
         roles.for_each(|roles| *roles = Roles::default());
@@ -97,9 +101,18 @@ impl Roles {
         // A group must not impersonate a user by its name.
         let is_group = |group: &&String| !group.starts_with("user:");
         let matches = |names: &BTreeSet<String>| {
-            names.contains(&user) || groups.iter().filter(is_group).any(|group| names.contains(group))
+            names.contains(&user)
+                || groups
+                    .iter()
+                    .filter(is_group)
+                    .any(|group| names.contains(group))
         };
-        let role = self.by_role.iter().rev().find(|(_, names)| matches(names)).map(|(role, _)| *role)?;
+        let role = self
+            .by_role
+            .iter()
+            .rev()
+            .find(|(_, names)| matches(names))
+            .map(|(role, _)| *role)?;
         Some((role, matches(&self.approvers)))
     }
 }
@@ -124,7 +137,12 @@ mod tests {
 
     #[test]
     fn highest_matching_role_wins() {
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
+        let names = |names: &[&str]| {
+            names
+                .iter()
+                .map(|name| (*name).to_owned())
+                .collect::<BTreeSet<_>>()
+        };
         let roles = Roles {
             by_role: BTreeMap::from([
                 (Role::Viewer, names(&["all"])),
@@ -132,9 +150,21 @@ mod tests {
             ]),
             approvers: names(&["zk"]),
         };
-        assert_eq!(roles.highest_role("bob", &names(&["all", "zk"])), Some((Role::Admin, true)));
-        assert_eq!(roles.highest_role("bob", &names(&["all"])), Some((Role::Viewer, false)));
-        assert_eq!(roles.highest_role("ann", &names(&[])), Some((Role::Admin, false)));
-        assert_eq!(roles.highest_role("bob", &names(&["ALL", "user:ann2", "zk ", "user:ann"])), None);
+        assert_eq!(
+            roles.highest_role("bob", &names(&["all", "zk"])),
+            Some((Role::Admin, true))
+        );
+        assert_eq!(
+            roles.highest_role("bob", &names(&["all"])),
+            Some((Role::Viewer, false))
+        );
+        assert_eq!(
+            roles.highest_role("ann", &names(&[])),
+            Some((Role::Admin, false))
+        );
+        assert_eq!(
+            roles.highest_role("bob", &names(&["ALL", "user:ann2", "zk ", "user:ann"])),
+            None
+        );
     }
 }

@@ -121,10 +121,21 @@ impl LoginThrottle {
         for name in accounts {
             let account = saved.accounts.iter().find(|(account, ..)| account == name);
             let account = account.map(|(_, count, last)| Failures::from_saved(*count, *last));
-            failures.accounts.insert(name.clone(), account.unwrap_or_default());
+            failures
+                .accounts
+                .insert(name.clone(), account.unwrap_or_default());
         }
-        let key = if saved.key.is_empty() { random_id() } else { saved.key };
-        Self { key, failures: Mutex::new(failures), file, unsaved: AtomicBool::new(false) }
+        let key = if saved.key.is_empty() {
+            random_id()
+        } else {
+            saved.key
+        };
+        Self {
+            key,
+            failures: Mutex::new(failures),
+            file,
+            unsaved: AtomicBool::new(false),
+        }
     }
 
     /// Removed accounts keep their counters.
@@ -145,7 +156,12 @@ impl LoginThrottle {
         let tables = self.failures.lock();
         let saved = SavedFailures {
             key: self.key.clone(),
-            accounts: saved_entries(tables.accounts.iter().map(|(name, failures)| (name.clone(), failures))),
+            accounts: saved_entries(
+                tables
+                    .accounts
+                    .iter()
+                    .map(|(name, failures)| (name.clone(), failures)),
+            ),
             others: saved_entries(tables.others.iter().enumerate()),
             pairs: saved_entries(tables.pairs.iter().enumerate()),
             addresses: saved_entries(tables.addresses.iter().enumerate()),
@@ -163,15 +179,20 @@ impl LoginThrottle {
     /// Fails with the remaining wait.
     pub(super) fn check(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
         let mut wait = Duration::ZERO;
-        self.for_each_level(name, address, |level, failures| wait = wait.max(failures.remaining_wait(level)));
+        self.for_each_level(name, address, |level, failures| {
+            wait = wait.max(failures.remaining_wait(level))
+        });
         if wait.is_zero() { Ok(()) } else { Err(wait) }
     }
 
     pub(super) fn record_failure(&self, name: &str, address: IpAddr) {
         self.for_each_level(name, address, |_, failures| {
             let Failures { count, last, .. } = failures.unless_expired();
-            *failures =
-                Failures { count: count.saturating_add(1), last: Some(Instant::now()), previous: last };
+            *failures = Failures {
+                count: count.saturating_add(1),
+                last: Some(Instant::now()),
+                previous: last,
+            };
         });
         self.unsaved.store(true, Ordering::Relaxed);
     }
@@ -199,17 +220,35 @@ impl LoginThrottle {
         self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    fn for_each_level(&self, name: &str, address: IpAddr, mut update: impl FnMut(Level, &mut Failures)) {
+    fn for_each_level(
+        &self,
+        name: &str,
+        address: IpAddr,
+        mut update: impl FnMut(Level, &mut Failures),
+    ) {
         let index = |hash: u64| usize::try_from(hash % Self::TABLE_SIZE as u64).unwrap_or_default();
         let network = client_network(address).to_string();
-        let (name_hash, address_hash) = (self.keyed_hash("name", name), self.keyed_hash("address", &network));
+        let (name_hash, address_hash) = (
+            self.keyed_hash("name", name),
+            self.keyed_hash("address", &network),
+        );
         let pair_hash = self.keyed_hash("pair", &format!("{network}/{name}"));
         let mut tables = self.failures.lock();
         let tables = &mut *tables;
-        update(Level::AccountAndAddress, &mut tables.pairs[index(pair_hash)]);
-        if !tables.signed_in.get(name).is_some_and(|known| known.contains(&address_hash)) {
+        update(
+            Level::AccountAndAddress,
+            &mut tables.pairs[index(pair_hash)],
+        );
+        if !tables
+            .signed_in
+            .get(name)
+            .is_some_and(|known| known.contains(&address_hash))
+        {
             let account = tables.accounts.get_mut(name);
-            update(Level::Account, account.unwrap_or(&mut tables.others[index(name_hash)]));
+            update(
+                Level::Account,
+                account.unwrap_or(&mut tables.others[index(name_hash)]),
+            );
             update(Level::All, &mut tables.all);
         }
         update(Level::Address, &mut tables.addresses[index(address_hash)]);
@@ -218,12 +257,16 @@ impl LoginThrottle {
     /// The key keeps attackers from finding names that share a counter.
     fn keyed_hash(&self, kind: &str, text: &str) -> u64 {
         let hash = sha256(format!("{}/{kind}/{text}", self.key).as_bytes());
-        hash.iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte))
+        hash.iter()
+            .take(8)
+            .fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 }
 
 fn saved_entries<'a, K>(table: impl Iterator<Item = (K, &'a Failures)>) -> Vec<(K, u32, i64)> {
-    table.filter_map(|(key, failures)| failures.to_saved().map(|(count, last)| (key, count, last))).collect()
+    table
+        .filter_map(|(key, failures)| failures.to_saved().map(|(count, last)| (key, count, last)))
+        .collect()
 }
 
 /// An unreadable file counts as empty.
@@ -245,7 +288,12 @@ impl Failures {
     fn from_saved(count: u32, last: i64) -> Self {
         let ago = Duration::from_millis(u64::try_from(clock::now().0 - last).unwrap_or_default());
         let last = Instant::now().checked_sub(ago).unwrap_or_else(Instant::now);
-        Self { count, last: Some(last), previous: None }.unless_expired()
+        Self {
+            count,
+            last: Some(last),
+            previous: None,
+        }
+        .unless_expired()
     }
 
     fn undo_last(&mut self) {
@@ -255,11 +303,15 @@ impl Failures {
 
     fn to_saved(self) -> Option<(u32, i64)> {
         let Self { count, last, .. } = self.unless_expired();
-        last.filter(|_| count > 0).map(|last| (count, clock::ago(last.elapsed()).0))
+        last.filter(|_| count > 0)
+            .map(|last| (count, clock::ago(last.elapsed()).0))
     }
 
     fn unless_expired(self) -> Self {
-        if self.last.is_some_and(|last| last.elapsed() < LoginThrottle::FORGET_AFTER) {
+        if self
+            .last
+            .is_some_and(|last| last.elapsed() < LoginThrottle::FORGET_AFTER)
+        {
             self
         } else {
             Self::default()
@@ -269,7 +321,9 @@ impl Failures {
     fn remaining_wait(self, level: Level) -> Duration {
         let (free_failures, max_wait) = level.limit();
         let Self { count, last, .. } = self.unless_expired();
-        let Some(doublings) = count.checked_sub(free_failures) else { return Duration::ZERO };
+        let Some(doublings) = count.checked_sub(free_failures) else {
+            return Duration::ZERO;
+        };
         let wait = Duration::from_secs(5 << doublings.min(8)).min(max_wait);
         wait.saturating_sub(last.map_or(Duration::MAX, |last| last.elapsed()))
     }
@@ -284,7 +338,10 @@ mod tests {
     }
 
     fn fail(throttle: &LoginThrottle, names: &[&str], times: usize) {
-        names.repeat(times).iter().for_each(|name| throttle.record_failure(name, address(1)));
+        names
+            .repeat(times)
+            .iter()
+            .for_each(|name| throttle.record_failure(name, address(1)));
     }
 
     #[test]
@@ -320,7 +377,8 @@ mod tests {
     fn failures_survive_restart() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
-        let open = || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
+        let open =
+            || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
         let throttle = open();
         assert!(!throttle.has_unsaved());
         fail(&throttle, &["ann", "nobody"], 8);
@@ -329,15 +387,26 @@ mod tests {
         assert!(!throttle.has_unsaved());
         let restarted = open();
         for name in ["ann", "nobody"] {
-            let (before, after) =
-                [&throttle, &restarted].map(|throttle| throttle.check(name, address(1)).unwrap_err()).into();
-            assert!(before.abs_diff(after) < Duration::from_secs(1), "{name}: {before:?} {after:?}");
+            let (before, after) = [&throttle, &restarted]
+                .map(|throttle| throttle.check(name, address(1)).unwrap_err())
+                .into();
+            assert!(
+                before.abs_diff(after) < Duration::from_secs(1),
+                "{name}: {before:?} {after:?}"
+            );
         }
         assert_eq!(restarted.check("bob", address(1)), Ok(()));
-        let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE)).unwrap().permissions().mode();
+        let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE))
+            .unwrap()
+            .permissions()
+            .mode();
         assert_eq!(mode & 0o777, 0o600);
         std::fs::write(folder.path().join(LoginThrottle::FILE), "{").unwrap();
-        assert_eq!(open().check("ann", address(1)), Ok(()), "an unreadable file counts as empty");
+        assert_eq!(
+            open().check("ann", address(1)),
+            Ok(()),
+            "an unreadable file counts as empty"
+        );
     }
 
     #[test]
@@ -359,7 +428,11 @@ mod tests {
             throttle.record_failure("ann", address(from));
         }
         assert!(throttle.check("ann", address(2)).is_err());
-        assert_eq!(throttle.check("ann", address(1)), Ok(()), "the account signed in there before");
+        assert_eq!(
+            throttle.check("ann", address(1)),
+            Ok(()),
+            "the account signed in there before"
+        );
         throttle.save();
         let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         assert!(restarted.check("ann", address(2)).is_err());
@@ -385,9 +458,14 @@ mod tests {
         assert_eq!(throttle.check("ann", address(1)), Ok(()));
         assert_eq!(throttle.check("nobody", address(1)), Ok(()));
         fail(&throttle, &["ann", "nobody"], 4);
-        let waits = ["ann", "nobody"].map(|name| throttle.check(name, address(1)).unwrap_err().as_secs());
+        let waits =
+            ["ann", "nobody"].map(|name| throttle.check(name, address(1)).unwrap_err().as_secs());
         assert_eq!(waits[0], waits[1]);
         throttle.record_success("ann", address(1));
-        assert_eq!(throttle.check("ann", address(1)), Ok(()), "the address alone is below its limit");
+        assert_eq!(
+            throttle.check("ann", address(1)),
+            Ok(()),
+            "the address alone is below its limit"
+        );
     }
 }

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use zooscope_model::views::{ChildPage, ListPosition, Statistics};
 use zooscope_model::{
-    DeclarationError, DeclaredRecipe, Record, Revision, SearchQuery, TreeRules, Znode, view_content, views,
+    DeclarationError, DeclaredRecipe, Record, Revision, SearchQuery, TreeRules, Znode,
+    view_content, views,
 };
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::path_pattern::PatternProgress;
@@ -18,8 +19,8 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingSubject, Item, Lock,
-    Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
+    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingSubject,
+    Item, Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
 use super::permission::named_paths;
@@ -64,7 +65,10 @@ type CacheEntry = (Arc<VisibleRevision>, Instant);
 impl Visibility {
     /// Hides nothing, but masks the data of some znodes.
     pub fn masking(masked: Vec<PathPattern>) -> Self {
-        Self { hidden: Vec::new(), masked }
+        Self {
+            hidden: Vec::new(),
+            masked,
+        }
     }
 
     pub fn is_unrestricted(&self) -> bool {
@@ -73,7 +77,10 @@ impl Visibility {
 
     /// Whether the caller may know that a znode exists. Descendants of a hidden znode are hidden, too.
     pub fn can_see(&self, path: &ZnodePath) -> bool {
-        !self.hidden.iter().any(|pattern| pattern.covers_tree_of(path))
+        !self
+            .hidden
+            .iter()
+            .any(|pattern| pattern.covers_tree_of(path))
     }
 
     pub fn can_see_data(&self, path: &ZnodePath) -> bool {
@@ -108,13 +115,20 @@ impl Visibility {
     fn redact_findings(&self, findings: &mut Vec<Finding>) {
         if !self.is_unrestricted() {
             let all = std::mem::take(findings);
-            findings.extend(all.into_iter().filter_map(|finding| self.redact_finding(finding)));
+            findings.extend(
+                all.into_iter()
+                    .filter_map(|finding| self.redact_finding(finding)),
+            );
         }
     }
 
     fn rules(&self) -> RulesAt<'_> {
         let start = |patterns: &[PathPattern]| patterns.iter().map(PathPattern::start).collect();
-        RulesAt { visibility: self, hidden: start(&self.hidden), masked: start(&self.masked) }
+        RulesAt {
+            visibility: self,
+            hidden: start(&self.hidden),
+            masked: start(&self.masked),
+        }
     }
 }
 
@@ -129,8 +143,15 @@ impl TreeRules for RulesAt<'_> {
         };
         let hidden = step(&self.visibility.hidden, &self.hidden);
         let masked = step(&self.visibility.masked, &self.masked);
-        let is_relevant = hidden.iter().chain(&masked).any(|progress| !progress.is_dead_end());
-        is_relevant.then_some(Self { visibility: self.visibility, hidden, masked })
+        let is_relevant = hidden
+            .iter()
+            .chain(&masked)
+            .any(|progress| !progress.is_dead_end());
+        is_relevant.then_some(Self {
+            visibility: self.visibility,
+            hidden,
+            masked,
+        })
     }
 
     fn is_hidden(&self) -> bool {
@@ -147,7 +168,10 @@ impl TreeRules for RulesAt<'_> {
 }
 
 fn accepts_any(patterns: &[PathPattern], progress: &[PatternProgress]) -> bool {
-    patterns.iter().zip(progress).any(|(pattern, progress)| pattern.accepts(*progress))
+    patterns
+        .iter()
+        .zip(progress)
+        .any(|(pattern, progress)| pattern.accepts(*progress))
 }
 
 impl VisibleRevisions {
@@ -168,10 +192,16 @@ impl VisibleRevisions {
             cached => {
                 let earlier = cached.as_ref().map(|cached| &*cached.revision);
                 let restricted = Revision::restricted(&newest, &visibility.rules(), earlier);
-                Arc::new(VisibleRevision::new(Arc::new(restricted), Arc::new(visibility.clone())))
+                Arc::new(VisibleRevision::new(
+                    Arc::new(restricted),
+                    Arc::new(visibility.clone()),
+                ))
             }
         };
-        revisions.insert(visible.visibility.clone(), (visible.clone(), Instant::now()));
+        revisions.insert(
+            visible.visibility.clone(),
+            (visible.clone(), Instant::now()),
+        );
         visible
     }
 
@@ -183,7 +213,11 @@ impl VisibleRevisions {
 
 impl VisibleRevision {
     fn new(revision: Arc<Revision>, visibility: Arc<Visibility>) -> Self {
-        Self { revision, visibility, findings: OnceLock::new() }
+        Self {
+            revision,
+            visibility,
+            findings: OnceLock::new(),
+        }
     }
 
     pub fn id(&self) -> RevisionId {
@@ -212,7 +246,9 @@ impl VisibleRevision {
         match &mut content {
             Content::Overview(overview) => self.redact_overview(overview),
             Content::Locks(list) => {
-                list.rows.iter_mut().for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
+                list.rows
+                    .iter_mut()
+                    .for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
             }
             Content::Lock(detail) => {
                 if let Some(lock) = &mut detail.lock {
@@ -221,13 +257,18 @@ impl VisibleRevision {
                 }
             }
             Content::Queues(list) => {
-                list.rows.iter_mut().for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
+                list.rows
+                    .iter_mut()
+                    .for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
             }
             Content::Queue(detail) => {
                 if let Some(queue) = &mut detail.queue {
                     self.visibility.redact_findings(&mut queue.findings);
                 }
-                detail.items.iter_mut().for_each(|item| self.redact_item(item));
+                detail
+                    .items
+                    .iter_mut()
+                    .for_each(|item| self.redact_item(item));
             }
             Content::Waits(graph) => self.redact_wait_graph(graph),
             // These are made from the restricted revision alone.
@@ -330,18 +371,33 @@ impl VisibleRevision {
         read_data: impl FnMut(&ZnodePath) -> Option<Vec<u8>>,
     ) -> SearchPage {
         let tree = &self.revision.tree;
-        zooscope_model::search(tree, query, after, limit, clock::now(), is_time_up, read_data)
+        zooscope_model::search(
+            tree,
+            query,
+            after,
+            limit,
+            clock::now(),
+            is_time_up,
+            read_data,
+        )
     }
 
     /// The locks and queues that a declaration would recognise.
-    pub fn trial(&self, declared: DeclaredRecipe, toml: String) -> Result<RecipeTrial, DeclarationError> {
+    pub fn trial(
+        &self,
+        declared: DeclaredRecipe,
+        toml: String,
+    ) -> Result<RecipeTrial, DeclarationError> {
         views::trial(&self.revision, declared, toml)
     }
 
     /// The findings with this code or all, the worst first.
     pub fn findings(&self, code: Option<&str>, limit: usize) -> FindingList {
         let all = self.all_findings();
-        let matching = || all.iter().filter(|finding| code.is_none_or(|code| finding.code == code));
+        let matching = || {
+            all.iter()
+                .filter(|finding| code.is_none_or(|code| finding.code == code))
+        };
         let total = u32::try_from(matching().count()).unwrap_or(u32::MAX);
         FindingList {
             total,
@@ -374,13 +430,20 @@ impl VisibleRevision {
 
     /// Removes hidden paths and masked client names from a plan. Its steps and digest stay the same.
     pub fn redact_plan(&self, plan: &mut Plan) {
-        let Some(visibility) = self.restriction() else { return };
-        plan.excluded.retain(|excluded| visibility.can_see(&excluded.path));
-        let locks =
-            plan.identities.iter().filter_map(|znode| views::lock_around(&self.revision, &znode.path));
+        let Some(visibility) = self.restriction() else {
+            return;
+        };
+        plan.excluded
+            .retain(|excluded| visibility.can_see(&excluded.path));
+        let locks = plan
+            .identities
+            .iter()
+            .filter_map(|znode| views::lock_around(&self.revision, &znode.path));
         let locks: BTreeSet<ZnodePath> = locks.chain([plan.subject.clone()]).collect();
-        let mut names: BTreeSet<String> =
-            locks.iter().flat_map(|lock| views::hidden_names(&self.revision, lock)).collect();
+        let mut names: BTreeSet<String> = locks
+            .iter()
+            .flat_map(|lock| views::hidden_names(&self.revision, lock))
+            .collect();
         for znode in &mut plan.identities {
             if !visibility.can_see_data(&znode.path) {
                 names.extend(znode.identity.take());
@@ -389,7 +452,12 @@ impl VisibleRevision {
         for excluded in &mut plan.excluded {
             self.redact_text(Some(excluded.path.clone()), &mut excluded.detail);
         }
-        for message in plan.guards.iter_mut().chain(&mut plan.warnings).chain(&mut plan.effects) {
+        for message in plan
+            .guards
+            .iter_mut()
+            .chain(&mut plan.warnings)
+            .chain(&mut plan.effects)
+        {
             if mentions(&message.sentence, &names) {
                 message.sentence = format!("{}: {OMITTED}", message.code);
             }
@@ -403,8 +471,13 @@ impl VisibleRevision {
 
     /// Removes a text that quotes a hidden path, or names a client by masked data. `about` adds znodes that the text does not quote.
     pub fn redact_text(&self, about: impl IntoIterator<Item = ZnodePath>, text: &mut String) {
-        let Some(visibility) = self.restriction() else { return };
-        let quoted: Vec<_> = text.split('`').filter_map(|part| ZnodePath::parse(part).ok()).collect();
+        let Some(visibility) = self.restriction() else {
+            return;
+        };
+        let quoted: Vec<_> = text
+            .split('`')
+            .filter_map(|part| ZnodePath::parse(part).ok())
+            .collect();
         let is_hidden = quoted.iter().any(|path| !visibility.can_see(path));
         let names = about.into_iter().chain(quoted).flat_map(|path| {
             let lock = views::lock_around(&self.revision, &path).unwrap_or(path);
@@ -436,18 +509,39 @@ impl VisibleRevision {
         }
         let FindingList { counts, rows, .. } = self.findings(None, views::MAX_OVERVIEW_FINDINGS);
         (overview.findings, overview.finding_counts) = (rows, counts);
-        overview.top_locks.iter_mut().for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
-        overview.top_queues.iter_mut().for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
+        overview
+            .top_locks
+            .iter_mut()
+            .for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
+        overview
+            .top_queues
+            .iter_mut()
+            .for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
         self.redact_deadlocks(&mut overview.deadlocks);
     }
 
     /// Removes the remedies for hidden holders, and texts that name clients by masked data.
-    fn redact_remedies(&self, lock: &ZnodePath, holders: &mut Vec<HolderRemedies>, cures: &mut Vec<Remedy>) {
-        let Some(visibility) = self.restriction() else { return };
+    fn redact_remedies(
+        &self,
+        lock: &ZnodePath,
+        holders: &mut Vec<HolderRemedies>,
+        cures: &mut Vec<Remedy>,
+    ) {
+        let Some(visibility) = self.restriction() else {
+            return;
+        };
         holders.retain(|holder| visibility.can_see(&holder.path));
-        cures.retain(|cure| cure.target.as_ref().is_none_or(|target| visibility.can_see(&target.path)));
+        cures.retain(|cure| {
+            cure.target
+                .as_ref()
+                .is_none_or(|target| visibility.can_see(&target.path))
+        });
         let names = views::hidden_names(&self.revision, lock);
-        for remedy in holders.iter_mut().flat_map(|holder| &mut holder.remedies).chain(cures) {
+        for remedy in holders
+            .iter_mut()
+            .flat_map(|holder| &mut holder.remedies)
+            .chain(cures)
+        {
             if mentions(&remedy.why, &names) {
                 remedy.why = OMITTED.to_owned();
             }
@@ -464,7 +558,9 @@ impl VisibleRevision {
     }
 
     fn redact_wait_graph(&self, graph: &mut WaitGraph) {
-        let Some(visibility) = self.restriction() else { return };
+        let Some(visibility) = self.restriction() else {
+            return;
+        };
         graph.edges.retain(|edge| visibility.can_see(&edge.lock));
         self.redact_deadlocks(&mut graph.deadlocks);
         for node in &mut graph.sessions {
@@ -472,18 +568,28 @@ impl VisibleRevision {
             node.waits.retain(|path| visibility.can_see(path));
             node.identity = None;
         }
-        graph.sessions.retain(|node| !node.holds.is_empty() || !node.waits.is_empty());
+        graph
+            .sessions
+            .retain(|node| !node.holds.is_empty() || !node.waits.is_empty());
     }
 
     /// Removes deadlocks at hidden locks, and the names that clients write into their znodes.
     fn redact_deadlocks(&self, deadlocks: &mut Vec<Deadlock>) {
-        let Some(visibility) = self.restriction() else { return };
+        let Some(visibility) = self.restriction() else {
+            return;
+        };
         let visible = |path: &ZnodePath| visibility.can_see(path);
         deadlocks.retain(|deadlock| {
-            deadlock.members.iter().all(|member| visible(&member.holds) && visible(&member.waits_for))
+            deadlock
+                .members
+                .iter()
+                .all(|member| visible(&member.holds) && visible(&member.waits_for))
         });
         for deadlock in deadlocks {
-            deadlock.members.iter_mut().for_each(|member| member.identity = None);
+            deadlock
+                .members
+                .iter_mut()
+                .for_each(|member| member.identity = None);
             let victim = deadlock.victim.take();
             deadlock.victim = victim.filter(|victim| visibility.can_see_data(&victim.member));
             if let Some(victim) = &mut deadlock.victim {
@@ -520,20 +626,35 @@ mod tests {
     }
 
     fn info() -> ClusterInfo {
-        ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() }
+        ClusterInfo {
+            status: ClusterStatus::Live,
+            ..ClusterInfo::default()
+        }
     }
 
     fn put(tree: &mut Tree, path: &str, session: i64, data: &[u8]) {
         let path = ZnodePath::parse(path).unwrap();
-        let mut ancestors: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent).collect();
+        let mut ancestors: Vec<_> =
+            std::iter::successors(path.parent(), ZnodePath::parent).collect();
         while let Some(parent) = ancestors.pop() {
             if tree.get(&parent).is_none() {
                 tree.put(&parent, Record::default());
             }
         }
         let czxid = Zxid(i64::try_from(tree.len()).unwrap());
-        let stat = Stat { czxid, ephemeral_owner: session, ..Stat::default() };
-        tree.put(&path, Record { stat, data: Arc::from(data), readable: true });
+        let stat = Stat {
+            czxid,
+            ephemeral_owner: session,
+            ..Stat::default()
+        };
+        tree.put(
+            &path,
+            Record {
+                stat,
+                data: Arc::from(data),
+                readable: true,
+            },
+        );
     }
 
     /// A member of a lock, an item of a queue or any other znode, with its session and its data. Hidden names and data contain
@@ -562,10 +683,19 @@ mod tests {
                 7 => (format!("member-{number:010}"), session),
                 _ => (format!("file{number}"), 0),
             };
-            let is_visible = directory.starts_with("/open") && !directory.contains("xyzzy") && kind != 6;
+            let is_visible =
+                directory.starts_with("/open") && !directory.contains("xyzzy") && kind != 6;
             let data = if is_visible { "plain" } else { "canary" };
-            let frame: &[u8] = if kind == 5 { b"\x00\x01\x00\x01\x01\x00\x00\x00\x06" } else { b"" };
-            (format!("{directory}/{name}"), session, [frame, data.as_bytes()].concat())
+            let frame: &[u8] = if kind == 5 {
+                b"\x00\x01\x00\x01\x01\x00\x00\x00\x06"
+            } else {
+                b""
+            };
+            (
+                format!("{directory}/{name}"),
+                session,
+                [frame, data.as_bytes()].concat(),
+            )
         })
     }
 
@@ -574,17 +704,40 @@ mod tests {
         let mut views = vec![
             View::Status,
             View::Overview,
-            View::Locks { query: String::new(), sort: LockSort::default(), limit: all },
-            View::Queues { query: String::new(), sort: QueueSort::default(), limit: all },
-            View::Sessions { query: String::new(), limit: all },
+            View::Locks {
+                query: String::new(),
+                sort: LockSort::default(),
+                limit: all,
+            },
+            View::Queues {
+                query: String::new(),
+                sort: QueueSort::default(),
+                limit: all,
+            },
+            View::Sessions {
+                query: String::new(),
+                limit: all,
+            },
             View::Waits,
-            View::Findings { code: None, limit: all },
+            View::Findings {
+                code: None,
+                limit: all,
+            },
         ];
-        views.extend((1..5).map(|session| View::Session { session: SessionId(session) }));
+        views.extend((1..5).map(|session| View::Session {
+            session: SessionId(session),
+        }));
         for (path, _) in tree.walk() {
             views.push(View::Lock { path: path.clone() });
-            views.push(View::Queue { path: path.clone(), start: 0, limit: all });
-            views.push(View::Children(ChildRange { values: true, ..ChildRange::first(path.clone(), all) }));
+            views.push(View::Queue {
+                path: path.clone(),
+                start: 0,
+                limit: all,
+            });
+            views.push(View::Children(ChildRange {
+                values: true,
+                ..ChildRange::first(path.clone(), all)
+            }));
             views.push(View::Node { path });
         }
         views
@@ -593,7 +746,9 @@ mod tests {
     /// Finds hidden names and data, as text and in base64. Paths that the view itself names don't count.
     fn leak(content: &Content) -> Option<&'static str> {
         let text = serde_json::to_string(content).unwrap();
-        ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"].into_iter().find(|word| text.contains(word))
+        ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]
+            .into_iter()
+            .find(|word| text.contains(word))
     }
 
     proptest! {
@@ -630,17 +785,35 @@ mod tests {
     fn totals_are_exact_above_the_row_limit() {
         let mut tree = Tree::default();
         for number in 0..12_000 {
-            put(&mut tree, &format!("/locks/{number}/{number:032x}__lock__0000000000"), 1, b"");
+            put(
+                &mut tree,
+                &format!("/locks/{number}/{number:032x}__lock__0000000000"),
+                1,
+                b"",
+            );
             put(&mut tree, &format!("/files/{number}"), 0, b"");
         }
         put(&mut tree, "/files/xyzzy", 0, b"");
-        let revision = Arc::new(Revision::first(info(), Timestamp(0)).next(tree, info(), Timestamp(1)));
+        let revision =
+            Arc::new(Revision::first(info(), Timestamp(0)).next(tree, info(), Timestamp(1)));
         let visible = VisibleRevisions::default().get(revision, &visibility(Role::Viewer));
-        let locks = View::Locks { query: String::new(), sort: LockSort::Path, limit: 1 };
-        let Content::Locks(locks) = visible.view(&locks) else { panic!("{locks:?}") };
+        let locks = View::Locks {
+            query: String::new(),
+            sort: LockSort::Path,
+            limit: 1,
+        };
+        let Content::Locks(locks) = visible.view(&locks) else {
+            panic!("{locks:?}")
+        };
         assert_eq!((locks.total, locks.rows.len()), (12_000, 1));
         let files = ZnodePath::parse("/files").unwrap();
-        assert_eq!(visible.children_after(&ChildRange::first(files.clone(), 1), None).unwrap().total, 12_000);
+        assert_eq!(
+            visible
+                .children_after(&ChildRange::first(files.clone(), 1), None)
+                .unwrap()
+                .total,
+            12_000
+        );
         assert_eq!(visible.node(&files).unwrap().stat.num_children, 12_000);
     }
 

@@ -46,7 +46,9 @@ pub(super) async fn release(
         from_json::<LockBody>(&client.get("locks/at", &[("path", path.as_str())]).await?)
     };
     let parent_lock = node.part_of.as_ref().filter(|_| node.recipe.is_none());
-    let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path)).await?.lock;
+    let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path))
+        .await?
+        .lock;
     let is_selected = |member: &&Member| {
         (lock.path == *path || member.path == *path)
             && session.is_none_or(|session| member.session == Some(session))
@@ -74,13 +76,26 @@ pub(super) async fn release(
 }
 
 pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
-    let (client, Node { path, stat, recipe, .. }) = connect(path, flags).await?;
+    let (
+        client,
+        Node {
+            path, stat, recipe, ..
+        },
+    ) = connect(path, flags).await?;
     let target = if recipe.is_some() {
-        let page: Page<Item> =
-            from_json(&client.get("queues/items", &[("path", path.as_str()), ("limit", "1")]).await?)?;
+        let page: Page<Item> = from_json(
+            &client
+                .get("queues/items", &[("path", path.as_str()), ("limit", "1")])
+                .await?,
+        )?;
         page.items.first().context("the queue is empty")?.into()
     } else {
-        Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+        Target {
+            path,
+            czxid: stat.czxid,
+            version: stat.version,
+            session: stat.owner(),
+        }
     };
     execute(&client, &Action::Requeue(target.into()), flags).await
 }
@@ -89,7 +104,9 @@ async fn connect(path: &ZnodePath, flags: &ActionFlags) -> Result<(Client, Node)
     let client = Client::connect(&flags.connection, true).await?;
     client.wait_for_mirror().await?;
 
-    let node = client.get("node", &[("path", path.as_str()), ("bytes", "0")]).await;
+    let node = client
+        .get("node", &[("path", path.as_str()), ("bytes", "0")])
+        .await;
     match client.take_source().await {
         Some(source) if !source.freshness.is_live() => Err(source.refusal()),
         _ => Ok((client, from_json(&node?)?)),
@@ -103,7 +120,12 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
     let source = Source::required(client.take_source().await)?;
     source.report(flags.json);
     if flags.dry_run {
-        return print(if flags.json { source.json_line(answer) } else { description }).map(drop);
+        return print(if flags.json {
+            source.json_line(answer)
+        } else {
+            description
+        })
+        .map(drop);
     }
     eprintln!("{description}");
     let tickets = &body.requirements.tickets;
@@ -112,43 +134,86 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
         reason: ask(&flags.reason, "--reason", "Reason")?,
         ticket: match tickets[..] {
             [] => flags.ticket.clone(),
-            _ => Some(ask(&flags.ticket, "--ticket", &format!("Ticket like {}", tickets.join(" and ")))?),
+            _ => Some(ask(
+                &flags.ticket,
+                "--ticket",
+                &format!("Ticket like {}", tickets.join(" and ")),
+            )?),
         },
-        confirm: match body.confirmation().map(|confirmation| one_line(&confirmation.expected)) {
-            Some(text) => ask(&flags.confirm, "--confirm", &format!("Type {text} to confirm"))?,
+        confirm: match body
+            .confirmation()
+            .map(|confirmation| one_line(&confirmation.expected))
+        {
+            Some(text) => ask(
+                &flags.confirm,
+                "--confirm",
+                &format!("Type {text} to confirm"),
+            )?,
             None => String::new(),
         },
     };
-    let answer = client.post(&format!("plans/{}/execute", body.plan.digest), &json!(request)).await?;
+    let answer = client
+        .post(
+            &format!("plans/{}/execute", body.plan.digest),
+            &json!(request),
+        )
+        .await?;
     if flags.json {
-        print(client.take_source().await.unwrap_or(source).json_line(answer.clone()))?;
+        print(
+            client
+                .take_source()
+                .await
+                .unwrap_or(source)
+                .json_line(answer.clone()),
+        )?;
     }
     if from_json::<ApprovalRequired>(&answer).is_ok() {
         return Err(Failure::runtime(
             "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
         ));
     }
-    let ExecutionResult { outcome, refusal, audit_id, .. } = from_json(&answer)?;
+    let ExecutionResult {
+        outcome,
+        refusal,
+        audit_id,
+        ..
+    } = from_json(&answer)?;
     match (outcome, refusal) {
         (Outcome::Done, _) if flags.json => Ok(()),
         (Outcome::Done, _) => print(format!("Done. Audit entry: {audit_id}\n")).map(drop),
-        (Outcome::Refused, Some(refusal)) => {
-            Err(Failure::runtime(format!("{} ({})", cell(refusal.detail), cell(refusal.code))))
-        }
-        _ => Err(Failure::runtime(format!("the outcome is not known yet; see the audit entry {audit_id}"))),
+        (Outcome::Refused, Some(refusal)) => Err(Failure::runtime(format!(
+            "{} ({})",
+            cell(refusal.detail),
+            cell(refusal.code)
+        ))),
+        _ => Err(Failure::runtime(format!(
+            "the outcome is not known yet; see the audit entry {audit_id}"
+        ))),
     }
 }
 
 fn describe(plan: &Plan, cluster: &str) -> String {
-    let mut text = format!("Plan: {} {} in cluster {cluster}\n", plan.action.name(), cell(&plan.subject));
+    let mut text = format!(
+        "Plan: {} {} in cluster {cluster}\n",
+        plan.action.name(),
+        cell(&plan.subject)
+    );
     for znode in plan.deleted_znodes() {
         text += &format!("  Deletes  {}\n", cell(&znode.path));
         if let Some(session) = znode.session {
             text += &format!("  Owner    {} (session {session})\n", cell(&znode.identity));
         }
     }
-    for (label, messages) in [("Effect", &plan.effects), ("Risk", &plan.warnings), ("Check", &plan.guards)] {
-        text.extend(messages.iter().map(|message| format!("  {label:7}  {}\n", one_line(&message.sentence))));
+    for (label, messages) in [
+        ("Effect", &plan.effects),
+        ("Risk", &plan.warnings),
+        ("Check", &plan.guards),
+    ] {
+        text.extend(
+            messages
+                .iter()
+                .map(|message| format!("  {label:7}  {}\n", one_line(&message.sentence))),
+        );
     }
     text
 }
@@ -159,9 +224,14 @@ fn ask(given: &Option<String>, flag: &str, prompt: &str) -> Result<String, Failu
         return Ok(given.clone());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(format!("nothing was changed; add {flag} ({prompt})")));
+        return Err(Failure::usage(format!(
+            "nothing was changed; add {flag} ({prompt})"
+        )));
     }
     eprint!("{prompt}: ");
     let line = std::io::stdin().lines().next().and_then(Result::ok);
-    Ok(line.context("cancelled; nothing was changed")?.trim().to_owned())
+    Ok(line
+        .context("cancelled; nothing was changed")?
+        .trim()
+        .to_owned())
 }

@@ -59,14 +59,23 @@ pub(super) struct Client {
 }
 
 enum Transport {
-    Remote { http: reqwest::Client, token: Option<Secret> },
-    InProcess { router: Router, _data_dir: TempDir },
+    Remote {
+        http: reqwest::Client,
+        token: Option<Secret>,
+    },
+    InProcess {
+        router: Router,
+        _data_dir: TempDir,
+    },
 }
 
 pub(super) type Parameters<'a> = [(&'a str, &'a str)];
 
 impl Client {
-    pub(super) async fn connect(flags: &ConnectionFlags, needs_console: bool) -> Result<Self, Failure> {
+    pub(super) async fn connect(
+        flags: &ConnectionFlags,
+        needs_console: bool,
+    ) -> Result<Self, Failure> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let url = flags.url.clone().or_else(|| variable("ZOOSCOPE_URL"));
         let mut source = config::Flags {
@@ -76,7 +85,11 @@ impl Client {
         };
         if source == config::Flags::default() && url.is_none() && !needs_console {
             let clusters = variable("ZOOSCOPE_ZOOKEEPER");
-            source.zookeeper = clusters.iter().flat_map(|all| all.split(';')).map(str::to_owned).collect();
+            source.zookeeper = clusters
+                .iter()
+                .flat_map(|all| all.split(';'))
+                .map(str::to_owned)
+                .collect();
             source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
         }
         if source != config::Flags::default() {
@@ -87,12 +100,22 @@ impl Client {
             }
             return Self::in_process(&source, flags).await;
         }
-        let token = flags.token_file.as_deref().map(Secret::from_file).transpose().map_err(Failure::usage)?;
+        let token = flags
+            .token_file
+            .as_deref()
+            .map(Secret::from_file)
+            .transpose()
+            .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let http = zooscope::http_client::new().map_err(Failure::runtime)?;
         let transport = Transport::Remote { http, token };
-        let mut client = Self { url, cluster: String::new(), transport, freshness: Mutex::default() };
+        let mut client = Self {
+            url,
+            cluster: String::new(),
+            transport,
+            freshness: Mutex::default(),
+        };
         let clusters = client.clusters().await?;
         client.cluster = choose_cluster(flags, clusters.iter().map(|cluster| &*cluster.info.name))?;
         Ok(client)
@@ -102,13 +125,22 @@ impl Client {
         let mut config = Config::load_for_reading(source)?;
         let cluster = choose_cluster(flags, config.clusters.iter().map(|cluster| &*cluster.name))?;
         config.clusters.retain(|known| known.name == cluster);
-        let data_dir = tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
+        let data_dir =
+            tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
         config.data_dir = data_dir.path().to_owned();
         let address = config.listen.address;
         let (app, actions) = zooscope::start(config, address).await?;
         let router = zooscope::http::router(app, actions);
-        let transport = Transport::InProcess { router, _data_dir: data_dir };
-        Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport, freshness: Mutex::default() })
+        let transport = Transport::InProcess {
+            router,
+            _data_dir: data_dir,
+        };
+        Ok(Self {
+            url: parse_url(DEFAULT_URL, false)?,
+            cluster,
+            transport,
+            freshness: Mutex::default(),
+        })
     }
 
     pub(super) fn is_direct(&self) -> bool {
@@ -120,7 +152,11 @@ impl Client {
     }
 
     async fn status(&self) -> Result<ClusterBody, Failure> {
-        let cluster = self.clusters().await?.into_iter().find(|cluster| cluster.info.name == self.cluster);
+        let cluster = self
+            .clusters()
+            .await?
+            .into_iter()
+            .find(|cluster| cluster.info.name == self.cluster);
         Ok(cluster.context("the console no longer has this cluster")?)
     }
 
@@ -156,16 +192,29 @@ impl Client {
         Some(Source { freshness, info })
     }
 
-    pub(super) async fn get_bytes(&self, path: &str, parameters: &Parameters<'_>) -> Result<Bytes, Failure> {
-        self.request(&format!("/{}/{path}", self.cluster), parameters, None).await
+    pub(super) async fn get_bytes(
+        &self,
+        path: &str,
+        parameters: &Parameters<'_>,
+    ) -> Result<Bytes, Failure> {
+        self.request(&format!("/{}/{path}", self.cluster), parameters, None)
+            .await
     }
 
-    pub(super) async fn get(&self, path: &str, parameters: &Parameters<'_>) -> Result<Value, Failure> {
+    pub(super) async fn get(
+        &self,
+        path: &str,
+        parameters: &Parameters<'_>,
+    ) -> Result<Value, Failure> {
         parse_json(&self.get_bytes(path, parameters).await?)
     }
 
     /// All pages of a list as one page.
-    pub(super) async fn get_all(&self, path: &str, parameters: &Parameters<'_>) -> Result<Value, Failure> {
+    pub(super) async fn get_all(
+        &self,
+        path: &str,
+        parameters: &Parameters<'_>,
+    ) -> Result<Value, Failure> {
         let limit = View::MAX_ROWS.to_string();
         let (mut items, mut after) = (Vec::new(), None::<String>);
         loop {
@@ -183,7 +232,11 @@ impl Client {
     }
 
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        parse_json(&self.request(&format!("/{}/{path}", self.cluster), &[], Some(body)).await?)
+        parse_json(
+            &self
+                .request(&format!("/{}/{path}", self.cluster), &[], Some(body))
+                .await?,
+        )
     }
 
     async fn request(
@@ -193,7 +246,10 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<Bytes, Failure> {
         let mut url = self.url.clone();
-        url.set_path(&format!("{}/api/v1/clusters{path}", self.url.path().trim_end_matches('/')));
+        url.set_path(&format!(
+            "{}/api/v1/clusters{path}",
+            self.url.path().trim_end_matches('/')
+        ));
         url.query_pairs_mut().extend_pairs(parameters);
         let (status, headers, bytes) = self.transport.send(url, body).await.map_err(|error| {
             let advice = if body.is_some() {
@@ -202,7 +258,10 @@ impl Client {
                 "check --url, or read ZooKeeper directly with --zookeeper"
             };
             let cause = error.root_cause();
-            Failure::runtime(format!("the console at {} does not answer: {cause}; {advice}", self.url))
+            Failure::runtime(format!(
+                "the console at {} does not answer: {cause}; {advice}",
+                self.url
+            ))
         })?;
         if let Some(freshness) = read_freshness(&headers) {
             let mut worst = self.freshness.lock();
@@ -213,13 +272,16 @@ impl Client {
         }
         let problem = parse_json(&bytes).unwrap_or_default();
         let Some((detail, code)) = problem["detail"].as_str().zip(problem["code"].as_str()) else {
-            return Err(Failure::runtime(format!("{} answered {status}; check --url", self.url)));
+            return Err(Failure::runtime(format!(
+                "{} answered {status}; check --url",
+                self.url
+            )));
         };
         let message = one_line(&format!("{detail} ({code})"));
         Err(match status {
-            StatusCode::UNAUTHORIZED => {
-                Failure::usage(format!("{message}; set ZOOSCOPE_TOKEN, or read directly with --zookeeper"))
-            }
+            StatusCode::UNAUTHORIZED => Failure::usage(format!(
+                "{message}; set ZOOSCOPE_TOKEN, or read directly with --zookeeper"
+            )),
             StatusCode::BAD_REQUEST => Failure::usage(message),
             _ => Failure::runtime(message),
         })
@@ -227,7 +289,11 @@ impl Client {
 }
 
 impl Transport {
-    async fn send(&self, url: Url, body: Option<&Value>) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
+    async fn send(
+        &self,
+        url: Url,
+        body: Option<&Value>,
+    ) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
         match self {
             Self::Remote { http, token } => {
                 let origin = url.origin().ascii_serialization();
@@ -240,15 +306,24 @@ impl Transport {
                     None => request.header(header::ORIGIN, origin),
                 };
                 let response = request.timeout(REQUEST_TIMEOUT).send().await?;
-                Ok((response.status(), response.headers().clone(), response.bytes().await?))
+                Ok((
+                    response.status(),
+                    response.headers().clone(),
+                    response.bytes().await?,
+                ))
             }
             Self::InProcess { router, .. } => {
                 let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 0)));
-                let request =
-                    Request::get(url.as_str()).header(header::HOST, url.authority()).extension(peer);
+                let request = Request::get(url.as_str())
+                    .header(header::HOST, url.authority())
+                    .extension(peer);
                 let response = router.clone().oneshot(request.body(Body::empty())?).await?;
                 let (head, body) = response.into_parts();
-                Ok((head.status, head.headers, axum::body::to_bytes(body, usize::MAX).await?))
+                Ok((
+                    head.status,
+                    head.headers,
+                    axum::body::to_bytes(body, usize::MAX).await?,
+                ))
             }
         }
     }
@@ -257,7 +332,10 @@ impl Transport {
 fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
     let text = |name: &str| headers.get(name)?.to_str().ok();
     let status = serde_json::from_value(text(STATUS_HEADER)?.into()).ok()?;
-    Some(Freshness { status, age_ms: text(AGE_HEADER).and_then(|age| age.parse().ok()) })
+    Some(Freshness {
+        status,
+        age_ms: text(AGE_HEADER).and_then(|age| age.parse().ok()),
+    })
 }
 
 /// The first answer that is not live, or else the older one.
@@ -265,18 +343,28 @@ fn worse(earlier: Freshness, later: Freshness) -> Freshness {
     match (earlier.is_live(), later.is_live()) {
         (false, _) => earlier,
         (true, false) => later,
-        (true, true) => Freshness { age_ms: earlier.age_ms.max(later.age_ms), ..earlier },
+        (true, true) => Freshness {
+            age_ms: earlier.age_ms.max(later.age_ms),
+            ..earlier
+        },
     }
 }
 
 fn parse_url(text: &str, has_token: bool) -> Result<Url, Failure> {
-    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.ok_or_else(|| Failure::usage(format!("--url: write an address such as {DEFAULT_URL}")))?;
+    let url = Url::parse(text)
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url
+        .ok_or_else(|| Failure::usage(format!("--url: write an address such as {DEFAULT_URL}")))?;
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback =
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    let is_loopback = host == "localhost"
+        || host
+            .parse::<IpAddr>()
+            .is_ok_and(|address| address.is_loopback());
     if has_token && url.scheme() == "http" && !is_loopback {
-        return Err(Failure::usage("--url: the token would be sent unencrypted; use an https:// address"));
+        return Err(Failure::usage(
+            "--url: the token would be sent unencrypted; use an https:// address",
+        ));
     }
     Ok(url)
 }
@@ -289,7 +377,10 @@ fn choose_cluster<'a>(
     match (flags.cluster.as_deref(), &names[..]) {
         (None, [only]) => Ok((*only).to_owned()),
         (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),
-        _ => Err(Failure::usage(format!("--cluster: choose one of {}", names.join(", ")))),
+        _ => Err(Failure::usage(format!(
+            "--cluster: choose one of {}",
+            names.join(", ")
+        ))),
     }
 }
 
@@ -298,5 +389,6 @@ fn parse_json(bytes: &[u8]) -> Result<Value, Failure> {
 }
 
 pub(super) fn from_json<T: DeserializeOwned>(json: &Value) -> Result<T, Failure> {
-    Ok(T::deserialize(json).context("cannot read the console's answer; use the same version of zooscope")?)
+    Ok(T::deserialize(json)
+        .context("cannot read the console's answer; use the same version of zooscope")?)
 }

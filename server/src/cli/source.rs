@@ -16,7 +16,8 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn required(source: Option<Self>) -> Result<Self, Failure> {
-        let missing = "the console does not say whether its data is live; use the same version of zooscope";
+        let missing =
+            "the console does not say whether its data is live; use the same version of zooscope";
         source.ok_or_else(|| Failure::runtime(missing))
     }
 
@@ -35,11 +36,15 @@ impl Source {
 
     /// The error of a command that needs better data.
     pub(super) fn refusal(&self) -> Failure {
-        let age =
-            self.freshness.age_ms.map(|age| format!(" The console's data is {} old.", format_duration(age)));
+        let age = self
+            .freshness
+            .age_ms
+            .map(|age| format!(" The console's data is {} old.", format_duration(age)));
         let (address, cause) = (self.address(), self.cause());
-        let message =
-            format!("cannot read ZooKeeper{address}: {cause}{} (not_live)", age.unwrap_or_default());
+        let message = format!(
+            "cannot read ZooKeeper{address}: {cause}{} (not_live)",
+            age.unwrap_or_default()
+        );
         Failure::runtime(one_line(&message))
     }
 
@@ -50,27 +55,45 @@ impl Source {
             eprintln!("{}", one_line(&self.sentence()));
         }
         if !as_json {
-            self.notices().iter().for_each(|notice| eprintln!("{notice}"));
+            self.notices()
+                .iter()
+                .for_each(|notice| eprintln!("{notice}"));
         }
     }
 
     /// The limits of the present mirror.
     fn notices(&self) -> Vec<String> {
-        let Some(info) = self.info.as_ref().filter(|_| self.freshness.status != DataStatus::Past) else {
+        let Some(info) = self
+            .info
+            .as_ref()
+            .filter(|_| self.freshness.status != DataStatus::Past)
+        else {
             return Vec::new();
         };
 
         let fallback = info.fallback.map(|fallback| {
             let age = format_duration(fallback.scanned_at.millis_until(clock::now()));
             let cause = notice::fallback_cause(fallback.cause);
-            format!("{cause} {} The last scan is {age} old.", notice::FALLBACK_EFFECT)
+            format!(
+                "{cause} {} The last scan is {age} old.",
+                notice::FALLBACK_EFFECT
+            )
         });
         let keeper = info.is_keeper().then(|| notice::KEEPER_ACTIONS.to_owned());
-        let private = info.has_private_znodes.then(|| notice::PRIVATE_ZNODES.to_owned());
+        let private = info
+            .has_private_znodes
+            .then(|| notice::PRIVATE_ZNODES.to_owned());
         let rollback = info.rollback.map(|rollback| {
-            format!("Warning: ZooKeeper went back at {:#}. {}", rollback.at, notice::rollback(&rollback))
+            format!(
+                "Warning: ZooKeeper went back at {:#}. {}",
+                rollback.at,
+                notice::rollback(&rollback)
+            )
         });
-        [fallback, keeper, private, rollback].into_iter().flatten().collect()
+        [fallback, keeper, private, rollback]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// A JSON object with the additional key `freshness`, on one line.
@@ -96,13 +119,20 @@ impl Source {
             DataStatus::Mirror(ClusterStatus::Live) => format!("Live. {age}"),
             DataStatus::Past => format!("From the recording. {age}"),
             DataStatus::Mirror(_) => {
-                format!("Warning: not live. {age} ZooKeeper{}: {}", self.address(), self.cause())
+                format!(
+                    "Warning: not live. {age} ZooKeeper{}: {}",
+                    self.address(),
+                    self.cause()
+                )
             }
         }
     }
 
     fn address(&self) -> String {
-        self.info.as_ref().map(|info| format!(" at {}", info.connect)).unwrap_or_default()
+        self.info
+            .as_ref()
+            .map(|info| format!(" at {}", info.connect))
+            .unwrap_or_default()
     }
 
     fn cause(&self) -> String {
@@ -111,9 +141,15 @@ impl Source {
             DataStatus::Mirror(ClusterStatus::ReadOnly) => {
                 "The server is read-only: it has lost its quorum, and may have missed changes."
             }
-            DataStatus::Mirror(ClusterStatus::Connecting) => error.unwrap_or("No server has answered yet."),
-            DataStatus::Mirror(ClusterStatus::Scanning) => "The console is still reading the znodes.",
-            DataStatus::Mirror(ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::Failed)
+            DataStatus::Mirror(ClusterStatus::Connecting) => {
+                error.unwrap_or("No server has answered yet.")
+            }
+            DataStatus::Mirror(ClusterStatus::Scanning) => {
+                "The console is still reading the znodes."
+            }
+            DataStatus::Mirror(
+                ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::Failed,
+            )
             | DataStatus::Past => error.unwrap_or("The connection was interrupted."),
         };
         format!("{}.", cause.trim_end_matches('.'))

@@ -27,17 +27,25 @@ pub(super) enum Content {
     Bytes(Vec<u8>),
 }
 
-pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -> Result<Output, Failure> {
+pub(super) async fn render(
+    client: &Client,
+    view: &ViewCommand,
+    as_json: bool,
+) -> Result<Output, Failure> {
     let limit = zooscope_protocol::View::MAX_ROWS.to_string();
     let mut failure = None;
     let content = match view {
         // Pages in this order don't skip or repeat rows that change meanwhile.
-        ViewCommand::Locks(_) => {
-            format(&client.get_all("locks", &[("sort", "path")]).await?, as_json, locks)?
-        }
-        ViewCommand::Queues(_) => {
-            format(&client.get_all("queues", &[("sort", "path")]).await?, as_json, queues)?
-        }
+        ViewCommand::Locks(_) => format(
+            &client.get_all("locks", &[("sort", "path")]).await?,
+            as_json,
+            locks,
+        )?,
+        ViewCommand::Queues(_) => format(
+            &client.get_all("queues", &[("sort", "path")]).await?,
+            as_json,
+            queues,
+        )?,
         ViewCommand::Who { lock, at } => {
             let time = at.map(|at| at.to_string());
             let mut parameters = vec![("path", lock.path.as_str())];
@@ -46,32 +54,55 @@ pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -
             if let Some(at) = at {
                 warn_about_gap(client, *at).await?;
             }
-            format(&body, as_json, |body| who(&body, at.unwrap_or_else(clock::now)))?
+            format(&body, as_json, |body| {
+                who(&body, at.unwrap_or_else(clock::now))
+            })?
         }
-        ViewCommand::Tree { root, .. } if as_json => {
-            Content::Json(client.get_all("children", &[("path", root.path.as_str())]).await?)
-        }
+        ViewCommand::Tree { root, .. } if as_json => Content::Json(
+            client
+                .get_all("children", &[("path", root.path.as_str())])
+                .await?,
+        ),
         ViewCommand::Tree { root, depth } => {
             Content::Bytes(tree(client, root.path.as_str(), *depth).await?.into())
         }
-        ViewCommand::Get(znode) if as_json => {
-            Content::Json(client.get("node", &[("path", znode.path.as_str()), ("bytes", "1048576")]).await?)
-        }
+        ViewCommand::Get(znode) if as_json => Content::Json(
+            client
+                .get(
+                    "node",
+                    &[("path", znode.path.as_str()), ("bytes", "1048576")],
+                )
+                .await?,
+        ),
         ViewCommand::Get(znode) => {
-            let data = client.get_bytes("node/data", &[("path", znode.path.as_str())]).await?;
+            let data = client
+                .get_bytes("node/data", &[("path", znode.path.as_str())])
+                .await?;
             if !std::io::stdout().is_terminal() {
-                return Ok(Output { content: Content::Bytes(data.into()), failure });
+                return Ok(Output {
+                    content: Content::Bytes(data.into()),
+                    failure,
+                });
             }
-            let text: String =
-                String::from_utf8_lossy(&data).lines().map(|line| one_line(line) + "\n").collect();
+            let text: String = String::from_utf8_lossy(&data)
+                .lines()
+                .map(|line| one_line(line) + "\n")
+                .collect();
             Content::Bytes(text.into())
         }
         ViewCommand::Findings { fail_on, .. } => {
             let list = client.get("findings", &[("limit", &limit)]).await?;
-            let worst = from_json::<FindingList>(&list)?.rows.iter().map(|finding| finding.severity).max();
+            let worst = from_json::<FindingList>(&list)?
+                .rows
+                .iter()
+                .map(|finding| finding.severity)
+                .max();
             if fail_on.is_some() && worst >= *fail_on {
                 let message = format!("found a problem with the severity {}", cell(worst));
-                failure = Some(Failure { exit_code: 3, message });
+                failure = Some(Failure {
+                    exit_code: 3,
+                    message,
+                });
             } else if fail_on.is_some() && !client.is_live() {
                 failure = Some(Failure::runtime(
                     "cannot rule out problems, because the data is not live (not_live)",
@@ -82,8 +113,16 @@ pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -
         ViewCommand::History { lock, since } => {
             let since_ms = since.as_millis().try_into().unwrap_or(i64::MAX);
             let from = Timestamp(clock::now().0.saturating_sub(since_ms).max(0));
-            let parameters = [("path", lock.path.as_str()), ("from", &from.to_string()), ("limit", &limit)];
-            format(&client.get("history/lock", &parameters).await?, as_json, history)?
+            let parameters = [
+                ("path", lock.path.as_str()),
+                ("from", &from.to_string()),
+                ("limit", &limit),
+            ];
+            format(
+                &client.get("history/lock", &parameters).await?,
+                as_json,
+                history,
+            )?
         }
     };
     Ok(Output { content, failure })
@@ -94,68 +133,169 @@ fn format<T: DeserializeOwned>(
     as_json: bool,
     text: impl Fn(T) -> String,
 ) -> Result<Content, Failure> {
-    Ok(if as_json { Content::Json(json.clone()) } else { Content::Bytes(text(from_json(json)?).into()) })
+    Ok(if as_json {
+        Content::Json(json.clone())
+    } else {
+        Content::Bytes(text(from_json(json)?).into())
+    })
 }
 
 async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
     let period: RecordedPeriod = from_json(&client.get("history", &[]).await?)?;
     if let Some(gap) = period.gaps.iter().find(|gap| gap.contains(at)) {
-        eprintln!("No data for this time. {} This is the state of {:#}.", gap.cause, gap.since);
+        eprintln!(
+            "No data for this time. {} This is the state of {:#}.",
+            gap.cause, gap.since
+        );
     }
     Ok(())
 }
 
 fn locks(mut page: Page<LockBody>) -> String {
-    page.items.sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
-    let row = |LockBody { lock, held_ms, longest_wait_ms, .. }| {
+    page.items
+        .sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
+    let row = |LockBody {
+                   lock,
+                   held_ms,
+                   longest_wait_ms,
+                   ..
+               }| {
         // If the console has not seen the hand-over, the time includes the holder's wait.
         let bound = if lock.held_seen { "" } else { "≤ " };
         // Without a stat, the console only knows when it first saw a znode.
-        let held_ms = held_ms.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
+        let held_ms =
+            held_ms.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
         let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
-        let wait_bound = if lock.waiters.iter().all(Member::has_stat) { "" } else { "≥ " };
-        let longest_wait = cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
-        [cell(&lock.path), cell(lock.kind), holder(&lock), held, cell(lock.blocked), longest_wait]
+        let wait_bound = if lock.waiters.iter().all(Member::has_stat) {
+            ""
+        } else {
+            "≥ "
+        };
+        let longest_wait =
+            cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
+        [
+            cell(&lock.path),
+            cell(lock.kind),
+            holder(&lock),
+            held,
+            cell(lock.blocked),
+            longest_wait,
+        ]
     };
-    table(["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"], page.items.into_iter().map(row))
+    table(
+        ["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"],
+        page.items.into_iter().map(row),
+    )
 }
 
 pub(super) fn holder(lock: &Lock) -> String {
     let name = |member: &Member| {
-        let unnamed = || if member.has_stat() { member.name.clone() } else { "owner unknown".to_owned() };
-        member.identity.clone().or(member.session.map(|id| id.to_string())).unwrap_or_else(unnamed)
+        let unnamed = || {
+            if member.has_stat() {
+                member.name.clone()
+            } else {
+                "owner unknown".to_owned()
+            }
+        };
+        member
+            .identity
+            .clone()
+            .or(member.session.map(|id| id.to_string()))
+            .unwrap_or_else(unnamed)
     };
     let first = cell(lock.holders.first().map(name));
-    if lock.held_by > 1 { format!("{first} and {} more", lock.held_by - 1) } else { first }
+    if lock.held_by > 1 {
+        format!("{first} and {} more", lock.held_by - 1)
+    } else {
+        first
+    }
 }
 
 fn queues(page: Page<QueueBody>) -> String {
     let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.1}")));
-    let row = |QueueBody { queue, oldest_ms, .. }| {
-        let Queue { path, kind, depth, in_flight, in_rate, out_rate, .. } = queue;
+    let row = |QueueBody {
+                   queue, oldest_ms, ..
+               }| {
+        let Queue {
+            path,
+            kind,
+            depth,
+            in_flight,
+            in_rate,
+            out_rate,
+            ..
+        } = queue;
         let oldest = duration(oldest_ms);
-        [cell(path), cell(kind), cell(depth), cell(in_flight), oldest, rate(in_rate), rate(out_rate)]
+        [
+            cell(path),
+            cell(kind),
+            cell(depth),
+            cell(in_flight),
+            oldest,
+            rate(in_rate),
+            rate(out_rate),
+        ]
     };
-    table(["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"], page.items.into_iter().map(row))
+    table(
+        ["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"],
+        page.items.into_iter().map(row),
+    )
 }
 
 fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
     let row = |member: &Member| {
-        let Member { state, identity, session, client, created, name, .. } = member;
+        let Member {
+            state,
+            identity,
+            session,
+            client,
+            created,
+            name,
+            ..
+        } = member;
         let bound = if member.has_stat() { "" } else { "≥ " };
         let age = format!("{bound}{}", format_duration(created.millis_until(now)));
-        [cell(state), cell(identity), cell(session), cell(client), age, cell(name)]
+        [
+            cell(state),
+            cell(identity),
+            cell(session),
+            cell(client),
+            age,
+            cell(name),
+        ]
     };
-    let Lock { path, kind, recipe, confidence, holders, waiters, .. } = lock;
+    let Lock {
+        path,
+        kind,
+        recipe,
+        confidence,
+        holders,
+        waiters,
+        ..
+    } = lock;
     let rows = holders.iter().chain(waiters).map(row);
-    let members = table(["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"], rows);
-    format!("{}: {}, {recipe} ({})\n{members}", cell(path), cell(kind), cell(confidence))
+    let members = table(
+        ["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"],
+        rows,
+    );
+    format!(
+        "{}: {}, {recipe} ({})\n{members}",
+        cell(path),
+        cell(kind),
+        cell(confidence)
+    )
 }
 
 async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure> {
     let children = async |path: &str, level: u8| {
         let page: Page<Child> = from_json(&client.get_all("children", &[("path", path)]).await?)?;
-        let entry = |child: Child| (format!("{}/{}", path.trim_end_matches('/'), child.name), level, child);
+        let entry = |child: Child| {
+            (
+                format!("{}/{}", path.trim_end_matches('/'), child.name),
+                level,
+                child,
+            )
+        };
         Ok::<_, Failure>(page.items.into_iter().rev().map(entry).collect::<Vec<_>>())
     };
     let (mut open, mut rows) = (children(root, 1).await?, Vec::new());
@@ -167,9 +307,25 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
                 found => open.extend(found?),
             }
         }
-        let known = |text: String| if child.has_stat() { text } else { "-".to_owned() };
-        let Child { num_children, data_length, modified, session, .. } = child;
-        let path = if child.readable { cell(path) } else { format!("{} (no read access)", cell(path)) };
+        let known = |text: String| {
+            if child.has_stat() {
+                text
+            } else {
+                "-".to_owned()
+            }
+        };
+        let Child {
+            num_children,
+            data_length,
+            modified,
+            session,
+            ..
+        } = child;
+        let path = if child.readable {
+            cell(path)
+        } else {
+            format!("{} (no read access)", cell(path))
+        };
         rows.push([
             path,
             known(cell(num_children)),
@@ -178,19 +334,30 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
             cell(session),
         ]);
     }
-    Ok(table(["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"], rows.into_iter()))
+    Ok(table(
+        ["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"],
+        rows.into_iter(),
+    ))
 }
 
 fn findings(list: FindingList, is_live: bool) -> String {
     if list.total == 0 {
-        let text = if is_live { "No problems found." } else { "Problems are unknown: the data is not live." };
+        let text = if is_live {
+            "No problems found."
+        } else {
+            "Problems are unknown: the data is not live."
+        };
         return format!("{text}\n");
     }
     let left_out = left_out(list.total.saturating_sub(list.rows.len() as u32));
-    let rows = list
-        .rows
-        .into_iter()
-        .map(|row| [cell(row.severity), cell(row.code), cell(row.about.path()), cell(row.sentence)]);
+    let rows = list.rows.into_iter().map(|row| {
+        [
+            cell(row.severity),
+            cell(row.code),
+            cell(row.about.path()),
+            cell(row.sentence),
+        ]
+    });
     table(["SEVERITY", "CODE", "PATH", "PROBLEM"], rows) + &left_out
 }
 
@@ -199,20 +366,48 @@ fn history(timeline: LockTimeline) -> String {
     let rows = timeline.contenders.into_iter().map(|row| {
         let end = row.ended.unwrap_or(timeline.to);
         // The client may have been there before the recording.
-        let measured = |ms: u64| format!("{}{}", if row.observed { "" } else { "≥ " }, format_duration(ms));
+        let measured = |ms: u64| {
+            format!(
+                "{}{}",
+                if row.observed { "" } else { "≥ " },
+                format_duration(ms)
+            )
+        };
         let waited = measured(row.joined.millis_until(row.acquired.unwrap_or(end)));
         let held = cell(row.acquired.map(|at| measured(at.millis_until(end))));
-        [cell(&row.identity), cell(row.session), waited, time(row.acquired), held, time(row.ended)]
+        [
+            cell(&row.identity),
+            cell(row.session),
+            waited,
+            time(row.acquired),
+            held,
+            time(row.ended),
+        ]
     });
-    let mut text = table(["CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED"], rows);
-    for RecordingGap { since, until, cause } in timeline.gaps {
-        text += &format!("No data from {since:#} to {:#}. {cause}\n", until.unwrap_or(timeline.to));
+    let mut text = table(
+        ["CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED"],
+        rows,
+    );
+    for RecordingGap {
+        since,
+        until,
+        cause,
+    } in timeline.gaps
+    {
+        text += &format!(
+            "No data from {since:#} to {:#}. {cause}\n",
+            until.unwrap_or(timeline.to)
+        );
     }
     text + &left_out(timeline.left_out)
 }
 
 fn left_out(count: u32) -> String {
-    if count == 0 { String::new() } else { format!("{count} more rows are not shown.\n") }
+    if count == 0 {
+        String::new()
+    } else {
+        format!("{count} more rows are not shown.\n")
+    }
 }
 
 fn duration(millis: Option<u64>) -> String {
@@ -231,12 +426,24 @@ pub(super) fn cell(value: impl Serialize) -> String {
 fn table<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     /// A longer cell shifts only its own row.
     const MAX_WIDTH: usize = 100;
-    let rows: Vec<_> = [headings.map(str::to_owned)].into_iter().chain(rows).collect();
-    let width =
-        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(MAX_WIDTH);
+    let rows: Vec<_> = [headings.map(str::to_owned)]
+        .into_iter()
+        .chain(rows)
+        .collect();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .max()
+            .unwrap_or(0)
+            .min(MAX_WIDTH)
+    };
     let widths: [usize; N] = std::array::from_fn(width);
     let line = |row: &[String; N]| {
-        let cells: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
+        let cells: String = row
+            .iter()
+            .zip(widths)
+            .map(|(cell, width)| format!("{cell:width$}  "))
+            .collect();
         format!("{}\n", cells.trim_end())
     };
     rows.iter().map(line).collect()

@@ -40,12 +40,15 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     };
     // The error must not contain the URL, because it may be secret.
     let uri = url.expose().parse::<Uri>().unwrap_or_default();
-    let host = uri.host().filter(|_| matches!(uri.scheme_str(), Some("http" | "https")));
+    let host = uri
+        .host()
+        .filter(|_| matches!(uri.scheme_str(), Some("http" | "https")));
     let Some(host) = host.map(str::to_owned) else {
         return invalid("alert.url", "must be an http:// or https:// address");
     };
-    let is_code =
-        |code: &&String| !code.is_empty() && code.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+    let is_code = |code: &&String| {
+        !code.is_empty() && code.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+    };
     if let Some(code) = table.codes.iter().find(|code| !is_code(code)) {
         return invalid(
             "alert.codes",
@@ -58,19 +61,34 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         format: table.format,
         codes: table.codes,
         min_severity: table.min_severity.unwrap_or(Severity::Warn),
-        path: table.path.map(|path| parse_pattern("alert.path", &path)).transpose()?,
+        path: table
+            .path
+            .map(|path| parse_pattern("alert.path", &path))
+            .transpose()?,
         role: table.role.unwrap_or(Role::Viewer),
-        signing_secret: table.secret_file.map(|path| read_secret("alert.secret_file", &path)).transpose()?,
+        signing_secret: table
+            .secret_file
+            .map(|path| read_secret("alert.secret_file", &path))
+            .transpose()?,
     })
 }
 
 pub(super) fn parse_metric_paths(tables: &[MetricTable]) -> Result<Vec<PathPattern>, Error> {
-    tables.iter().map(|table| parse_pattern("metric.path", &table.path)).collect()
+    tables
+        .iter()
+        .map(|table| parse_pattern("metric.path", &table.path))
+        .collect()
 }
 
 pub(super) fn parse_public_url(text: &str) -> Result<String, Error> {
-    let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url =
-        url.ok_or_else(|| Error::value("public_url", "write an address such as https://ops.example.com"))?;
+    let url = reqwest::Url::parse(text)
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or_else(|| {
+        Error::value(
+            "public_url",
+            "write an address such as https://ops.example.com",
+        )
+    })?;
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }

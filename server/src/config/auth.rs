@@ -88,8 +88,14 @@ struct OidcTable {
 impl AuthTable {
     /// The contents of `users_file`, or nothing.
     pub(super) fn users_text(&self) -> Result<String, Error> {
-        let text = self.users_file.as_deref().map(read_private_file).transpose();
-        Ok(text.map_err(|why| Error::value("auth.users_file", why))?.unwrap_or_default())
+        let text = self
+            .users_file
+            .as_deref()
+            .map(read_private_file)
+            .transpose();
+        Ok(text
+            .map_err(|why| Error::value("auth.users_file", why))?
+            .unwrap_or_default())
     }
 
     pub(super) fn parse(self, default_mode: AuthMode) -> Result<Auth, Error> {
@@ -105,9 +111,13 @@ impl AuthTable {
                 return invalid("auth.mode", why);
             }
         };
-        let absolute =
-            session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?.unwrap_or(DEFAULT_ABSOLUTE);
-        let default_idle = if mode == AuthMode::Key { absolute } else { DEFAULT_IDLE.min(absolute) };
+        let absolute = session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?
+            .unwrap_or(DEFAULT_ABSOLUTE);
+        let default_idle = if mode == AuthMode::Key {
+            absolute
+        } else {
+            DEFAULT_IDLE.min(absolute)
+        };
         let idle = session_lifetime("auth.idle", &self.idle, absolute)?.unwrap_or(default_idle);
         let users = self.parse_users(absolute)?;
         let tokens = parse_tokens(self.token)?;
@@ -120,7 +130,8 @@ impl AuthTable {
                 let why = format!("only valid if `auth.mode` is {needed_in}, but it is {mode}");
                 return invalid(key, why);
             } else if !is_set && mode == needed_in {
-                let why = format!("required if `auth.mode` is {needed_in}; see console.example.toml");
+                let why =
+                    format!("required if `auth.mode` is {needed_in}; see console.example.toml");
                 return invalid(key, why);
             }
         }
@@ -129,7 +140,10 @@ impl AuthTable {
             return invalid("auth.loopback_role", why);
         }
         if matches!(mode, AuthMode::None | AuthMode::Key) && !tokens.is_empty() {
-            return invalid("auth.token", format!("is not used while `auth.mode` is {mode}; remove it"));
+            return invalid(
+                "auth.token",
+                format!("is not used while `auth.mode` is {mode}; remove it"),
+            );
         }
         Ok(Auth {
             mode,
@@ -161,13 +175,19 @@ impl AuthTable {
         for table in self.user.iter().chain(&file.user) {
             let key = format!("auth.user `{}`", table.name);
             check_name(&key, &table.name)?;
-            let password = Phc::parse(&table.password).map_err(|why| Error::value(key.clone(), why))?;
+            let password =
+                Phc::parse(&table.password).map_err(|why| Error::value(key.clone(), why))?;
             if table.idle.is_some() && table.role != Role::Viewer {
                 let why = "only viewers can have their own `idle`, so that unattended screens cannot change anything";
                 return invalid(key, why);
             }
             let idle = session_lifetime(&key, &table.idle, absolute)?;
-            let user = User { password, role: table.role, approver: table.approver, idle };
+            let user = User {
+                password,
+                role: table.role,
+                approver: table.approver,
+                idle,
+            };
             if users.insert(table.name.clone(), user).is_some() {
                 return invalid(key, "there are two users with this name");
             }
@@ -176,38 +196,71 @@ impl AuthTable {
     }
 }
 
-fn session_lifetime(key: &str, text: &Option<String>, max: Duration) -> Result<Option<Duration>, Error> {
+fn session_lifetime(
+    key: &str,
+    text: &Option<String>,
+    max: Duration,
+) -> Result<Option<Duration>, Error> {
     let Some(text) = text else { return Ok(None) };
     let is_valid = |time: &Duration| (Duration::from_secs(60)..=max).contains(time);
-    parse_duration(text).filter(is_valid).map(Some).ok_or_else(|| {
-        let max = max.as_secs() / 60;
-        Error::value(key, format!("`{text}` is not valid; write a time from 1m to {max}m, such as 15m or 8h"))
-    })
+    parse_duration(text)
+        .filter(is_valid)
+        .map(Some)
+        .ok_or_else(|| {
+            let max = max.as_secs() / 60;
+            Error::value(
+                key,
+                format!("`{text}` is not valid; write a time from 1m to {max}m, such as 15m or 8h"),
+            )
+        })
 }
 
 fn check_name(key: &str, name: &str) -> Result<(), Error> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '@');
     if name.is_empty() || name.len() > 64 || !name.chars().all(is_valid) {
-        return invalid(key, "a name must have 1 to 64 letters, digits, '-', '_', '.' and '@'");
+        return invalid(
+            key,
+            "a name must have 1 to 64 letters, digits, '-', '_', '.' and '@'",
+        );
     }
     Ok(())
 }
 
 fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Error> {
     let mut tokens = BTreeMap::new();
-    for TokenTable { name, sha256, role, expires } in tables {
+    for TokenTable {
+        name,
+        sha256,
+        role,
+        expires,
+    } in tables
+    {
         let key = format!("auth.token `{name}`");
         check_name(&key, &name)?;
         let error = |why: &str| Error::value(key.clone(), why);
-        let hash: Option<[u8; 32]> = hex::decode(sha256).ok().and_then(|hash| hash.try_into().ok());
-        let hash = hash
-            .ok_or_else(|| error("`sha256` must have 64 hexadecimal digits: printf %s TOKEN | sha256sum"))?;
-        let expires: Timestamp =
-            expires.parse().map_err(|_| error("`expires` must be a time, such as 2026-12-31T00:00:00Z"))?;
+        let hash: Option<[u8; 32]> = hex::decode(sha256)
+            .ok()
+            .and_then(|hash| hash.try_into().ok());
+        let hash = hash.ok_or_else(|| {
+            error("`sha256` must have 64 hexadecimal digits: printf %s TOKEN | sha256sum")
+        })?;
+        let expires: Timestamp = expires
+            .parse()
+            .map_err(|_| error("`expires` must be a time, such as 2026-12-31T00:00:00Z"))?;
         if clock::now().millis_until(expires) > MAX_TOKEN_DAYS * 86_400_000 {
             return Err(error("`expires` must be at most 90 days from now"));
         }
-        if tokens.insert(hash, Token { name, role, expires }).is_some() {
+        if tokens
+            .insert(
+                hash,
+                Token {
+                    name,
+                    role,
+                    expires,
+                },
+            )
+            .is_some()
+        {
             return Err(error("two tokens are the same"));
         }
     }
@@ -217,38 +270,67 @@ fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Er
 fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
     let header = |key: &str, name: &str| {
         let name = name.to_ascii_lowercase();
-        let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        let reserved = ["", "authorization", "cookie", "host", "origin", "forwarded", "x-forwarded-for"];
+        let is_valid =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        let reserved = [
+            "",
+            "authorization",
+            "cookie",
+            "host",
+            "origin",
+            "forwarded",
+            "x-forwarded-for",
+        ];
         if name.bytes().all(is_valid) && !reserved.contains(&name.as_str()) {
             Ok(name)
         } else {
-            invalid(key, "use letters, digits and '-', and no standard header such as `Host`")
+            invalid(
+                key,
+                "use letters, digits and '-', and no standard header such as `Host`",
+            )
         }
     };
     let from = parse_networks("auth.proxy.from", &table.from)?;
     if from.is_empty() {
-        return invalid("auth.proxy.from", "set the networks of the proxy, such as 10.0.0.1/32");
+        return invalid(
+            "auth.proxy.from",
+            "set the networks of the proxy, such as 10.0.0.1/32",
+        );
     }
     if table.roles.is_empty() {
-        return invalid("auth.proxy.roles", "required, because nobody could sign in without it");
+        return invalid(
+            "auth.proxy.roles",
+            "required, because nobody could sign in without it",
+        );
     }
     let user_header = header("auth.proxy.user_header", &table.user_header)?;
     let secret_header = header("auth.proxy.secret_header", &table.secret_header)?;
     if user_header == secret_header {
-        return invalid("auth.proxy.secret_header", "must not be the same as `user_header`");
+        return invalid(
+            "auth.proxy.secret_header",
+            "must not be the same as `user_header`",
+        );
     }
     let groups_header = table.groups_header.as_deref();
     let secret = read_secret("auth.proxy.secret_file", &table.secret_file)?;
     if secret.expose().len() < 16 {
-        return invalid("auth.proxy.secret_file", "the secret must have at least 16 characters");
+        return invalid(
+            "auth.proxy.secret_file",
+            "the secret must have at least 16 characters",
+        );
     }
     Ok(Proxy {
         from,
         user_header,
-        groups_header: groups_header.map(|name| header("auth.proxy.groups_header", name)).transpose()?,
+        groups_header: groups_header
+            .map(|name| header("auth.proxy.groups_header", name))
+            .transpose()?,
         secret_header,
         secret,
-        roles: Roles { by_role: table.roles, approvers: table.approvers },
+        roles: Roles {
+            by_role: table.roles,
+            approvers: table.approvers,
+        },
     })
 }
 
@@ -266,10 +348,15 @@ pub(super) fn parse_networks(key: &str, texts: &[String]) -> Result<Vec<IpNet>, 
 }
 
 fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
-    for (key, url) in [("auth.oidc.issuer", &table.issuer), ("auth.oidc.redirect_url", &table.redirect_url)] {
+    for (key, url) in [
+        ("auth.oidc.issuer", &table.issuer),
+        ("auth.oidc.redirect_url", &table.redirect_url),
+    ] {
         let uri = url.parse::<axum::http::Uri>().unwrap_or_default();
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        if !(uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback(host)) {
+        if !(uri.scheme_str() == Some("https")
+            || uri.scheme_str() == Some("http") && is_loopback(host))
+        {
             return invalid(key, "must be an https:// address");
         }
     }
@@ -278,9 +365,14 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
         return invalid("auth.oidc.redirect_url", why);
     }
     if table.roles.is_empty() {
-        return invalid("auth.oidc.roles", "required, because nobody could sign in without it");
+        return invalid(
+            "auth.oidc.roles",
+            "required, because nobody could sign in without it",
+        );
     }
-    let secret = table.client_secret_file.map(|path| read_secret("auth.oidc.client_secret_file", &path));
+    let secret = table
+        .client_secret_file
+        .map(|path| read_secret("auth.oidc.client_secret_file", &path));
     Ok(Oidc {
         client_secret: secret.transpose()?,
         issuer: table.issuer,
@@ -288,7 +380,10 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
         redirect_url: table.redirect_url,
         groups_claim: table.groups_claim.unwrap_or_else(|| "groups".to_owned()),
         scopes: table.scopes,
-        roles: Roles { by_role: table.roles, approvers: table.approvers },
+        roles: Roles {
+            by_role: table.roles,
+            approvers: table.approvers,
+        },
     })
 }
 
@@ -298,7 +393,9 @@ pub(crate) mod tests {
 
     pub(crate) fn check(toml: &str) -> Result<Auth, String> {
         let table: AuthTable = toml::from_str(toml).map_err(|error| error.to_string())?;
-        table.parse(AuthMode::None).map_err(|error| error.to_string())
+        table
+            .parse(AuthMode::None)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -312,7 +409,10 @@ pub(crate) mod tests {
                 "auth.oidc.issuer",
             ),
             ("mode = 'proxy'", "auth.proxy"),
-            ("[[user]]\nname = 'a'\npassword = 'secret'\nrole = 'admin'", "hash-password"),
+            (
+                "[[user]]\nname = 'a'\npassword = 'secret'\nrole = 'admin'",
+                "hash-password",
+            ),
             ("mode = 'static'\nloopback_role = 'admin'", "auth.user"),
             ("idle = '0m'", "auth.idle"),
             ("idle = '59s'", "auth.idle"),
@@ -341,18 +441,39 @@ pub(crate) mod tests {
         let minutes = |auth: &Auth| (auth.idle.as_secs() / 60, auth.absolute.as_secs() / 60);
         assert_eq!(minutes(&check("").unwrap()), (15, 480));
         assert_eq!(minutes(&check("idle = '8h'").unwrap()), (480, 480));
-        assert_eq!(minutes(&check("idle = '1m'\nabsolute = '24h'").unwrap()), (1, 1_440));
-        assert_eq!(minutes(&check("absolute = '10m'").unwrap()), (10, 10), "`idle` is at most `absolute`");
+        assert_eq!(
+            minutes(&check("idle = '1m'\nabsolute = '24h'").unwrap()),
+            (1, 1_440)
+        );
+        assert_eq!(
+            minutes(&check("absolute = '10m'").unwrap()),
+            (10, 10),
+            "`idle` is at most `absolute`"
+        );
         let phc = Phc::hash("correct horse").unwrap();
         let user = |role: &str, idle: &str| {
-            let table = format!("[[user]]\nname = 'wall'\npassword = '{}'\nrole = '{role}'\n", phc.as_str());
+            let table = format!(
+                "[[user]]\nname = 'wall'\npassword = '{}'\nrole = '{role}'\n",
+                phc.as_str()
+            );
             check(&format!("mode = 'static'\n{table}idle = '{idle}'"))
         };
         let wall = user("viewer", "8h").unwrap();
-        assert_eq!(wall.users["wall"].idle, Some(Duration::from_secs(8 * 3_600)));
+        assert_eq!(
+            wall.users["wall"].idle,
+            Some(Duration::from_secs(8 * 3_600))
+        );
         assert_eq!(minutes(&wall), (15, 480), "the default is unchanged");
-        for (role, idle) in [("operator", "8h"), ("admin", "20m"), ("viewer", "9h"), ("viewer", "x")] {
-            assert!(user(role, idle).unwrap_err().contains("wall"), "{role} {idle}");
+        for (role, idle) in [
+            ("operator", "8h"),
+            ("admin", "20m"),
+            ("viewer", "9h"),
+            ("viewer", "x"),
+        ] {
+            assert!(
+                user(role, idle).unwrap_err().contains("wall"),
+                "{role} {idle}"
+            );
         }
     }
 
@@ -367,6 +488,9 @@ pub(crate) mod tests {
         assert!(contains_address(&ten, "10.1.2.3".parse().unwrap()));
         assert!(contains_address(&ten, "::ffff:10.1.2.3".parse().unwrap()));
         assert!(!contains_address(&ten, "11.0.0.1".parse().unwrap()));
-        assert!(!contains_address(&parse("2001:db8::1/128").unwrap(), "2001:db8::2".parse().unwrap()));
+        assert!(!contains_address(
+            &parse("2001:db8::1/128").unwrap(),
+            "2001:db8::2".parse().unwrap()
+        ));
     }
 }

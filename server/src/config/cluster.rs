@@ -12,7 +12,9 @@ use zooscope_protocol::{Colour, Environment};
 use super::limits::check_range;
 use super::{Error, invalid, is_loopback, read_secret};
 use crate::secret::Secret;
-use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles};
+use crate::zookeeper::{
+    ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
@@ -61,12 +63,18 @@ impl AdminUrl {
             return Ok(None);
         }
         if text.starts_with("https://") {
-            return Err("https:// is not supported; write an http:// address, or \"off\"".to_owned());
+            return Err(
+                "https:// is not supported; write an http:// address, or \"off\"".to_owned(),
+            );
         }
-        let is_valid =
-            |uri: Uri| uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none();
+        let is_valid = |uri: Uri| {
+            uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none()
+        };
         if !text.replace(Self::HOST, "host").parse().is_ok_and(is_valid) {
-            return Err(format!("write an address such as {}, or \"off\"", Self::DEFAULT));
+            return Err(format!(
+                "write an address such as {}, or \"off\"",
+                Self::DEFAULT
+            ));
         }
         if text.contains('@') {
             return Err(
@@ -161,7 +169,11 @@ impl ClusterTable {
     /// Parses the flag `[NAME=]CONNECT`.
     pub(super) fn from_flag(text: &str) -> Self {
         let (name, connect) = text.split_once('=').unwrap_or(("default", text));
-        Self { name: name.to_owned(), zookeeper: connect.to_owned(), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            zookeeper: connect.to_owned(),
+            ..Self::default()
+        }
     }
 }
 
@@ -178,7 +190,9 @@ pub(super) fn parse_clusters(
     let parse = |table: ClusterTable| {
         if !names.insert(table.name.clone()) {
             let name = &table.name;
-            let why = format!("two clusters have the name `{name}`; write names such as prod=10.0.0.1:2181");
+            let why = format!(
+                "two clusters have the name `{name}`; write names such as prod=10.0.0.1:2181"
+            );
             return invalid(key, why);
         }
         parse_cluster(key, table, read_only)
@@ -189,7 +203,10 @@ pub(super) fn parse_clusters(
 fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Cluster, Error> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if table.name.is_empty() || table.name.len() > 64 || !table.name.chars().all(is_valid) {
-        return invalid(key, "the name of a cluster must have 1 to 64 letters, digits, '-', '_' and '.'");
+        return invalid(
+            key,
+            "the name of a cluster must have 1 to 64 letters, digits, '-', '_' and '.'",
+        );
     }
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
         if table.zookeeper.contains('@') {
@@ -198,12 +215,23 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
                 "the connect string is not valid; credentials belong in [cluster.auth]",
             );
         }
-        Error::value(key, format!("the connect string `{}` is not valid: {error}", table.zookeeper))
+        Error::value(
+            key,
+            format!(
+                "the connect string `{}` is not valid: {error}",
+                table.zookeeper
+            ),
+        )
     })?;
-    check_range(&format!("{key}.session_timeout_ms"), table.session_timeout_ms, 2_000..=120_000)?;
+    check_range(
+        &format!("{key}.session_timeout_ms"),
+        table.session_timeout_ms,
+        2_000..=120_000,
+    )?;
     check_range(&format!("{key}.reply_mib"), table.reply_mib, 1..=1_024)?;
     let positive = |name: &str, value: u32| {
-        NonZeroU32::new(value).ok_or_else(|| Error::value(format!("{key}.{name}"), "must be at least 1"))
+        NonZeroU32::new(value)
+            .ok_or_else(|| Error::value(format!("{key}.{name}"), "must be at least 1"))
     };
     let admin = AdminUrl::parse(&table.admin, connect.servers().len())
         .map_err(|why| Error::value(format!("{key}.admin"), why))?;
@@ -216,7 +244,10 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     check_tls(key, &connect, table.tls.is_some())?;
     let mirror_access = ConnectOptions {
         tls: table.tls.map(|tls| parse_tls(key, tls)).transpose()?,
-        credentials: table.auth.map(|auth| parse_credentials(&format!("{key}.auth"), auth)).transpose()?,
+        credentials: table
+            .auth
+            .map(|auth| parse_credentials(&format!("{key}.auth"), auth))
+            .transpose()?,
         max_reply_bytes: table.reply_mib * MIB,
         connect,
     };
@@ -231,7 +262,11 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         name: table.name,
         environment: Environment {
             label: label.or_else(|| table.production.then(|| "production".to_owned())),
-            colour: table.colour.unwrap_or(if table.production { Colour::Red } else { Colour::Grey }),
+            colour: table.colour.unwrap_or(if table.production {
+                Colour::Red
+            } else {
+                Colour::Grey
+            }),
             production: table.production,
         },
         mirror_access,
@@ -246,10 +281,15 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
 }
 
 fn parse_tls(key: &str, table: TlsTable) -> Result<TlsFiles, Error> {
-    let client_certificate = parse_certificate(&format!("{key}.tls"), table.certificate, table.key)?;
-    let tls = TlsFiles { ca: table.ca, client_certificate };
+    let client_certificate =
+        parse_certificate(&format!("{key}.tls"), table.certificate, table.key)?;
+    let tls = TlsFiles {
+        ca: table.ca,
+        client_certificate,
+    };
     // Reading the files now reports mistakes at the start.
-    tls.client_config().map_err(|(field, why)| Error::value(format!("{key}.tls.{field}"), why))?;
+    tls.client_config()
+        .map_err(|(field, why)| Error::value(format!("{key}.tls.{field}"), why))?;
     Ok(tls)
 }
 
@@ -261,30 +301,44 @@ fn parse_certificate(
     match (certificate, private_key) {
         (Some(certificate), Some(private_key)) => Ok(Some((certificate, private_key))),
         (None, None) => Ok(None),
-        _ => invalid(format!("{key}.certificate"), "`certificate` and `key` must be set together"),
+        _ => invalid(
+            format!("{key}.certificate"),
+            "`certificate` and `key` must be set together",
+        ),
     }
 }
 
 fn parse_credentials(key: &str, table: IdentityTable) -> Result<Credentials, Error> {
     if table.certificate.is_some() || table.key.is_some() {
-        return invalid(format!("{key}.certificate"), "`certificate` and `key` belong in [cluster.tls]");
+        return invalid(
+            format!("{key}.certificate"),
+            "`certificate` and `key` belong in [cluster.tls]",
+        );
     }
 
     match table.scheme {
-        Some(Scheme::Digest) => {
-            parse_password(key, table).map(|(user, password)| Credentials::Digest { user, password })
-        }
-        Some(Scheme::Sasl) => {
-            parse_password(key, table).map(|(user, password)| Credentials::DigestMd5 { user, password })
-        }
+        Some(Scheme::Digest) => parse_password(key, table)
+            .map(|(user, password)| Credentials::Digest { user, password }),
+        Some(Scheme::Sasl) => parse_password(key, table)
+            .map(|(user, password)| Credentials::DigestMd5 { user, password }),
         Some(Scheme::Kerberos) => parse_kerberos(key, table).map(Credentials::Kerberos),
-        None => invalid(format!("{key}.scheme"), "is missing; write \"digest\", \"sasl\" or \"kerberos\""),
+        None => invalid(
+            format!("{key}.scheme"),
+            "is missing; write \"digest\", \"sasl\" or \"kerberos\"",
+        ),
     }
 }
 
 fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), Error> {
-    if table.principal.is_some() || table.keytab.is_some() || table.kdc.is_some() || table.service.is_some() {
-        return invalid(key, "`principal`, `keytab`, `kdc` and `service` need scheme = \"kerberos\"");
+    if table.principal.is_some()
+        || table.keytab.is_some()
+        || table.kdc.is_some()
+        || table.service.is_some()
+    {
+        return invalid(
+            key,
+            "`principal`, `keytab`, `kdc` and `service` need scheme = \"kerberos\"",
+        );
     }
     let (Some(user), Some(password_file)) = (table.user, table.password_file) else {
         return invalid(key, "this scheme needs `user` and `password_file`");
@@ -295,14 +349,23 @@ fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), E
         let why = "must have 1 to 128 printable ASCII characters without ':'";
         return invalid(format!("{key}.user"), why);
     }
-    Ok((user, read_secret(&format!("{key}.password_file"), &password_file)?))
+    Ok((
+        user,
+        read_secret(&format!("{key}.password_file"), &password_file)?,
+    ))
 }
 
 fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Error> {
-    let (Some(principal), Some(keytab), None, None) =
-        (table.principal, table.keytab, table.user, table.password_file)
-    else {
-        return invalid(key, "Kerberos needs `principal` and `keytab`, and no `user` or `password_file`");
+    let (Some(principal), Some(keytab), None, None) = (
+        table.principal,
+        table.keytab,
+        table.user,
+        table.password_file,
+    ) else {
+        return invalid(
+            key,
+            "Kerberos needs `principal` and `keytab`, and no `user` or `password_file`",
+        );
     };
 
     KerberosLogin::new(&principal, keytab, table.kdc, table.service.as_deref())
@@ -310,13 +373,20 @@ fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Erro
 }
 
 /// Replaces the credentials of the mirror by those of `[cluster.actor]`.
-fn apply_actor(key: &str, mut table: IdentityTable, access: &mut ConnectOptions) -> Result<(), Error> {
+fn apply_actor(
+    key: &str,
+    mut table: IdentityTable,
+    access: &mut ConnectOptions,
+) -> Result<(), Error> {
     let key = format!("{key}.actor");
     let certificate = parse_certificate(&key, table.certificate.take(), table.key.take())?;
     if table != IdentityTable::default() {
         access.credentials = Some(parse_credentials(&key, table)?);
     } else if certificate.is_none() {
-        return invalid(key, "has no effect; write a user, a principal or a certificate, or remove it");
+        return invalid(
+            key,
+            "has no effect; write a user, a principal or a certificate, or remove it",
+        );
     }
 
     if certificate.is_some() {
@@ -324,7 +394,8 @@ fn apply_actor(key: &str, mut table: IdentityTable, access: &mut ConnectOptions)
             return invalid(format!("{key}.certificate"), "requires [cluster.tls]");
         };
         tls.client_certificate = certificate;
-        tls.client_config().map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))?;
+        tls.client_config()
+            .map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))?;
     }
     Ok(())
 }
@@ -332,7 +403,10 @@ fn apply_actor(key: &str, mut table: IdentityTable, access: &mut ConnectOptions)
 /// `[cluster.tls]` must be set if all servers use TLS, and only then.
 fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Error> {
     if !has_tls && connect.servers().any(|server| server.tls) {
-        return invalid(format!("{key}.tls"), "required for tcp+tls://, with the certificates in `ca`");
+        return invalid(
+            format!("{key}.tls"),
+            "required for tcp+tls://, with the certificates in `ca`",
+        );
     }
     if has_tls && !connect.servers().all(|server| server.tls) {
         let why = "write tcp+tls:// before each server, because [cluster.tls] is set";
@@ -343,10 +417,17 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
 
 /// Passwords need encrypted connections, except to this machine.
 fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
-    let has_password =
-        matches!(access.credentials, Some(Credentials::Digest { .. } | Credentials::DigestMd5 { .. }));
-    let mut unencrypted = access.connect.servers().filter(|server| !server.tls && !is_loopback(&server.host));
-    let Some(server) = unencrypted.next().filter(|_| has_password) else { return Ok(()) };
+    let has_password = matches!(
+        access.credentials,
+        Some(Credentials::Digest { .. } | Credentials::DigestMd5 { .. })
+    );
+    let mut unencrypted = access
+        .connect
+        .servers()
+        .filter(|server| !server.tls && !is_loopback(&server.host));
+    let Some(server) = unencrypted.next().filter(|_| has_password) else {
+        return Ok(());
+    };
     let why = format!(
         "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
          [cluster.tls]"

@@ -22,12 +22,20 @@ impl DeadLetters {
 
     pub(super) fn parse(tables: Vec<DeadLetterTable>) -> Result<Self, Error> {
         if tables.len() > Self::MAX_TABLES {
-            return invalid("dead_letter", format!("there can be at most {} tables", Self::MAX_TABLES));
+            return invalid(
+                "dead_letter",
+                format!("there can be at most {} tables", Self::MAX_TABLES),
+            );
         }
         let parse = |DeadLetterTable { queue, to }| {
             let pattern = parse_pattern("dead_letter.queue", &queue)?;
-            let sample = ZnodePath::parse("/a/b").ok().and_then(|sample| expand(&to, &sample));
-            let placeholders: usize = Self::PLACEHOLDERS.iter().map(|name| to.matches(name).count()).sum();
+            let sample = ZnodePath::parse("/a/b")
+                .ok()
+                .and_then(|sample| expand(&to, &sample));
+            let placeholders: usize = Self::PLACEHOLDERS
+                .iter()
+                .map(|name| to.matches(name).count())
+                .sum();
             if sample.is_none() || to.matches(['{', '}']).count() != 2 * placeholders {
                 let why = format!(
                     "`{to}` is not valid; write an absolute path, which can contain {{path}}, {{parent}} and {{name}} of the queue"
@@ -36,11 +44,18 @@ impl DeadLetters {
             }
             Ok((pattern, to))
         };
-        tables.into_iter().map(parse).collect::<Result<_, _>>().map(Self)
+        tables
+            .into_iter()
+            .map(parse)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     pub fn directory_for(&self, queue: &ZnodePath) -> Option<ZnodePath> {
-        self.0.iter().find(|(pattern, _)| pattern.matches(queue)).and_then(|(_, to)| expand(to, queue))
+        self.0
+            .iter()
+            .find(|(pattern, _)| pattern.matches(queue))
+            .and_then(|(_, to)| expand(to, queue))
     }
 }
 
@@ -48,7 +63,9 @@ fn expand(template: &str, queue: &ZnodePath) -> Option<ZnodePath> {
     // The parent of a queue at the root is empty, not a slash.
     let parent = queue.parent().filter(|parent| !parent.is_root());
     let parent = parent.as_ref().map_or("", |parent| parent.as_str());
-    let path = template.replace("{path}", queue.as_str()).replace("{parent}", parent);
+    let path = template
+        .replace("{path}", queue.as_str())
+        .replace("{parent}", parent);
     ZnodePath::parse(&path.replace("{name}", queue.name())).ok()
 }
 
@@ -57,7 +74,10 @@ mod tests {
     use super::*;
 
     fn table(queue: &str, to: &str) -> DeadLetterTable {
-        DeadLetterTable { queue: queue.to_owned(), to: to.to_owned() }
+        DeadLetterTable {
+            queue: queue.to_owned(),
+            to: to.to_owned(),
+        }
     }
 
     #[test]
@@ -69,9 +89,14 @@ mod tests {
         ])
         .unwrap();
         let directory = |path: &str| {
-            dead_letters.directory_for(&ZnodePath::parse(path).unwrap()).map(|path| path.as_str().to_owned())
+            dead_letters
+                .directory_for(&ZnodePath::parse(path).unwrap())
+                .map(|path| path.as_str().to_owned())
         };
-        assert_eq!(directory("/billing/eu/invoices").as_deref(), Some("/dead/billing/eu/invoices"));
+        assert_eq!(
+            directory("/billing/eu/invoices").as_deref(),
+            Some("/dead/billing/eu/invoices")
+        );
         assert_eq!(directory("/queue").as_deref(), Some("/queue-dead"));
         assert_eq!(directory("/a/queue").as_deref(), Some("/a/queue-dead"));
         assert_eq!(directory("/b/queue"), None);
@@ -85,7 +110,9 @@ mod tests {
             ("/billing", "/dead/{queue}", "dead_letter.to"),
             ("/billing", "/dead/{path}", "dead_letter.to"),
         ] {
-            let error = DeadLetters::parse(vec![table(queue, to)]).unwrap_err().to_string();
+            let error = DeadLetters::parse(vec![table(queue, to)])
+                .unwrap_err()
+                .to_string();
             assert!(error.contains(key), "{queue} {to}: {error}");
         }
     }

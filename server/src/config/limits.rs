@@ -42,15 +42,31 @@ impl Default for Limits {
 
 impl Limits {
     pub(super) fn check(&self) -> Result<(), Error> {
-        check_range("limits.journal_events", self.journal_events, 100..=1_000_000)?;
+        check_range(
+            "limits.journal_events",
+            self.journal_events,
+            100..=1_000_000,
+        )?;
         check_range("limits.history_mib", self.history_mib, 0..=10_000)?;
         check_range("limits.connections", self.connections, 1..=10_000)?;
-        check_range("limits.streams_per_person", self.streams_per_person, 1..=10_000)?;
+        check_range(
+            "limits.streams_per_person",
+            self.streams_per_person,
+            1..=10_000,
+        )?;
         check_range("limits.sockets", self.sockets, 10..=100_000)?;
-        check_range("limits.sockets_per_address", self.sockets_per_address, 1..=100_000)?;
+        check_range(
+            "limits.sockets_per_address",
+            self.sockets_per_address,
+            1..=100_000,
+        )?;
         check_range("limits.bulk_items", self.bulk_items, 1..=100_000)?;
         check_range("limits.subscriptions", self.subscriptions, 1..=1_000)?;
-        check_range("limits.actions_per_minute", self.actions_per_minute.unwrap_or(1), 1..=10_000)
+        check_range(
+            "limits.actions_per_minute",
+            self.actions_per_minute.unwrap_or(1),
+            1..=10_000,
+        )
     }
 }
 
@@ -66,7 +82,10 @@ pub struct History {
 
 impl Default for History {
     fn default() -> Self {
-        Self { keep_days: 14, max_mib: 1_024 }
+        Self {
+            keep_days: 14,
+            max_mib: 1_024,
+        }
     }
 }
 
@@ -109,8 +128,12 @@ impl ThresholdsTable {
         let returns = self.returns.unwrap_or(default.returns);
         check_range("thresholds.returns", returns, 2..=1_000)?;
         Ok(Thresholds {
-            held: self.held_s.map_or(Ok(default.held), |held| levels("held_s", held))?,
-            waiting: self.waiting_s.map_or(Ok(default.waiting), |waiting| levels("waiting_s", waiting))?,
+            held: self
+                .held_s
+                .map_or(Ok(default.held), |held| levels("held_s", held))?,
+            waiting: self
+                .waiting_s
+                .map_or(Ok(default.waiting), |waiting| levels("waiting_s", waiting))?,
             queue: seconds("queue_s", self.queue_s.unwrap_or(default.queue))?,
             taken: seconds("taken_s", self.taken_s.unwrap_or(default.taken))?,
             returns,
@@ -164,7 +187,11 @@ struct AuditMaskTable {
 
 impl Default for AuditTable {
     fn default() -> Self {
-        Self { keep_days: 365, data_bytes: 1_024, mask: Vec::new() }
+        Self {
+            keep_days: 365,
+            data_bytes: 1_024,
+            mask: Vec::new(),
+        }
     }
 }
 
@@ -172,8 +199,15 @@ impl AuditTable {
     pub(super) fn parse(self) -> Result<Audit, Error> {
         check_range("audit.keep_days", self.keep_days, 1..=36_500)?;
         check_range("audit.data_bytes", self.data_bytes, 0..=1024 * 1024)?;
-        let masks = self.mask.iter().map(|mask| parse_pattern("audit.mask.path", &mask.path));
+        let masks = self
+            .mask
+            .iter()
+            .map(|mask| parse_pattern("audit.mask.path", &mask.path));
         let masks = masks.collect::<Result<_, _>>()?;
-        Ok(Audit { keep_days: self.keep_days, data_bytes: self.data_bytes, masks })
+        Ok(Audit {
+            keep_days: self.keep_days,
+            data_bytes: self.data_bytes,
+            masks,
+        })
     }
 }

@@ -43,13 +43,15 @@ pub struct Certificate {
 
 impl Certificate {
     pub fn read(&self) -> Result<Arc<ServerConfig>, Error> {
-        let chain =
-            read_certificates(&self.certificate).map_err(|why| Error::value("tls.certificate", why))?;
+        let chain = read_certificates(&self.certificate)
+            .map_err(|why| Error::value("tls.certificate", why))?;
         let key = read_private_key(&self.key).map_err(|why| Error::value("tls.key", why))?;
         let mut config = ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(chain, key)
-            .map_err(|error| Error::value("tls.key", format!("`{}`: {error}", self.key.display())))?;
+            .map_err(|error| {
+                Error::value("tls.key", format!("`{}`: {error}", self.key.display()))
+            })?;
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(Arc::new(config))
     }
@@ -72,7 +74,10 @@ impl Listen {
 
     pub(super) fn parse(flag: Option<&str>, file: &File) -> Result<Self, Error> {
         const MAX_DRAIN_SECONDS: u64 = 60;
-        let address = parse_address("listen", flag.or(file.listen.as_deref()).unwrap_or("127.0.0.1:9180"))?;
+        let address = parse_address(
+            "listen",
+            flag.or(file.listen.as_deref()).unwrap_or("127.0.0.1:9180"),
+        )?;
         let drain = file.drain_s.unwrap_or(1);
         if drain > MAX_DRAIN_SECONDS {
             return invalid("drain_s", format!("must be at most {MAX_DRAIN_SECONDS}"));
@@ -81,7 +86,10 @@ impl Listen {
         if let Some(host) = file.allowed_hosts.iter().find(is_invalid) {
             return invalid("allowed_hosts", format!("`{host}` is not a host name"));
         }
-        let ops_address = file.ops_listen.as_deref().map(|text| parse_address("ops_listen", text));
+        let ops_address = file
+            .ops_listen
+            .as_deref()
+            .map(|text| parse_address("ops_listen", text));
         Ok(Self {
             address,
             ops_address: ops_address.transpose()?,
@@ -104,7 +112,15 @@ impl Listen {
 
     /// The URL of the console at this host and port, without a proxy.
     pub fn url(&self, authority: impl std::fmt::Display) -> String {
-        format!("{}://{authority}{}", if self.has_certificate() { "https" } else { "http" }, self.base_path)
+        format!(
+            "{}://{authority}{}",
+            if self.has_certificate() {
+                "https"
+            } else {
+                "http"
+            },
+            self.base_path
+        )
     }
 
     pub(super) fn check(&self, auth: &Auth) -> Result<(), Error> {
@@ -131,18 +147,29 @@ impl Listen {
             return invalid("trusted_proxies", why);
         }
         let callback = format!("{}/oidc/callback", self.base_path);
-        if auth.oidc.as_ref().is_some_and(|oidc| !oidc.redirect_url.ends_with(&callback)) {
+        if auth
+            .oidc
+            .as_ref()
+            .is_some_and(|oidc| !oidc.redirect_url.ends_with(&callback))
+        {
             return invalid("auth.oidc.redirect_url", format!("must end in {callback}"));
         }
         if let Some(proxy) = &auth.proxy {
-            let is_trusted =
-                |network: &IpNet| self.trusted_proxies.iter().any(|trusted| trusted.contains(network));
+            let is_trusted = |network: &IpNet| {
+                self.trusted_proxies
+                    .iter()
+                    .any(|trusted| trusted.contains(network))
+            };
             if !proxy.from.iter().all(is_trusted) {
-                return invalid("trusted_proxies", "must include the networks of `auth.proxy.from`");
+                return invalid(
+                    "trusted_proxies",
+                    "must include the networks of `auth.proxy.from`",
+                );
             }
         }
         if self.is_reachable_remotely() && self.allowed_hosts.is_empty() {
-            let why = "set the host name that browsers use for this console, such as console.example.com";
+            let why =
+                "set the host name that browsers use for this console, such as console.example.com";
             return invalid("allowed_hosts", why);
         }
         Ok(())
@@ -150,21 +177,34 @@ impl Listen {
 }
 
 fn parse_address(key: &str, text: &str) -> Result<SocketAddr, Error> {
-    text.parse()
-        .or_else(|_| invalid(key, format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180")))
+    text.parse().or_else(|_| {
+        invalid(
+            key,
+            format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180"),
+        )
+    })
 }
 
 /// The result is safe in HTML, cookies and routes without escaping.
 fn parse_base_path(text: &str) -> Result<String, Error> {
     let path = text.strip_suffix('/').unwrap_or(text);
     let is_plain = |segment: &str| {
-        !segment.is_empty() && segment.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+        !segment.is_empty()
+            && segment
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
     };
-    if path.is_empty() || path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_plain)) {
+    if path.is_empty()
+        || path
+            .strip_prefix('/')
+            .is_some_and(|rest| rest.split('/').all(is_plain))
+    {
         return Ok(path.to_owned());
     }
     invalid(
         "base_path",
-        format!("`{text}` is not valid; write a path of letters, digits, '-' and '_', such as /zooscope"),
+        format!(
+            "`{text}` is not valid; write a path of letters, digits, '-' and '_', such as /zooscope"
+        ),
     )
 }

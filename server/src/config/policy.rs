@@ -53,21 +53,44 @@ pub(super) fn parse_policy(
     masks: Vec<MaskTable>,
     mode: AuthMode,
 ) -> Result<Policy, Error> {
-    let parse_mask = |MaskTable { cluster, path, unless }| {
+    let parse_mask = |MaskTable {
+                          cluster,
+                          path,
+                          unless,
+                      }| {
         let path = parse_pattern("mask.path", &path)?;
-        Ok(Mask { cluster, path, min_role: unless.unwrap_or(Role::Admin) })
+        Ok(Mask {
+            cluster,
+            path,
+            min_role: unless.unwrap_or(Role::Admin),
+        })
     };
     Ok(Policy {
-        rules: rules.into_iter().map(|rule| parse_rule(rule, mode)).collect::<Result<_, _>>()?,
-        masks: masks.into_iter().map(parse_mask).collect::<Result<_, Error>>()?,
+        rules: rules
+            .into_iter()
+            .map(|rule| parse_rule(rule, mode))
+            .collect::<Result<_, _>>()?,
+        masks: masks
+            .into_iter()
+            .map(parse_mask)
+            .collect::<Result<_, Error>>()?,
     })
 }
 
 /// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing.
 pub(crate) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<(), Error> {
-    let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
-    let rules = policy.rules.iter().map(|rule| ("policy", &rule.cluster, &rule.path));
-    let masks = policy.masks.iter().map(|mask| ("mask", &mask.cluster, &mask.path));
+    let names: Vec<&str> = clusters
+        .iter()
+        .map(|cluster| cluster.name.as_str())
+        .collect();
+    let rules = policy
+        .rules
+        .iter()
+        .map(|rule| ("policy", &rule.cluster, &rule.path));
+    let masks = policy
+        .masks
+        .iter()
+        .map(|mask| ("mask", &mask.cluster, &mask.path));
 
     for (table, pattern, path) in rules.chain(masks) {
         if !names.iter().any(|name| glob_matches(pattern, name)) {
@@ -86,38 +109,68 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
     let path = parse_pattern("policy.path", &table.path)?;
     let key = |name: &str| format!("policy.{name} of `{path}`");
     let by_role = |name: &str, table: BTreeMap<Role, Vec<String>>| {
-        let parse = |(role, names): (Role, Vec<String>)| Ok((role, parse_permissions(&key(name), &names)?));
-        table.into_iter().map(parse).collect::<Result<Vec<_>, Error>>()
+        let parse =
+            |(role, names): (Role, Vec<String>)| Ok((role, parse_permissions(&key(name), &names)?));
+        table
+            .into_iter()
+            .map(parse)
+            .collect::<Result<Vec<_>, Error>>()
     };
     for (role, names) in table.allow.iter().flatten() {
         if *role == Role::Viewer {
-            return invalid(key("allow"), "viewers can never change anything; write operator or admin");
+            return invalid(
+                key("allow"),
+                "viewers can never change anything; write operator or admin",
+            );
         }
-        let is_read_only = |name: &&String| Permission::from_name(name).is_some_and(|named| !named.writes());
+        let is_read_only =
+            |name: &&String| Permission::from_name(name).is_some_and(|named| !named.writes());
         if let Some(name) = names.iter().find(is_read_only) {
-            return invalid(key("allow"), format!("`{name}` is always allowed; use `deny` to forbid it"));
+            return invalid(
+                key("allow"),
+                format!("`{name}` is always allowed; use `deny` to forbid it"),
+            );
         }
     }
-    let allow = table.allow.map(|allow| by_role("allow", allow)).transpose()?;
+    let allow = table
+        .allow
+        .map(|allow| by_role("allow", allow))
+        .transpose()?;
     let deny = by_role("deny", table.deny)?;
     let applies_to = match table.actions {
         None => Permission::all().collect(),
         Some(names) => parse_permissions(&key("actions"), &names)?,
     };
-    let require = table.require.map(|require| parse_requirements(&key("require"), require, mode));
+    let require = table
+        .require
+        .map(|require| parse_requirements(&key("require"), require, mode));
     let mut require = require.transpose()?;
     if let Some(text) = table.rate {
         let (max_actions, period) = parse_rate(&text).ok_or_else(|| {
-            Error::value(key("rate"), format!("`{text}` is not valid; write a rate such as 3/10m/user"))
+            Error::value(
+                key("rate"),
+                format!("`{text}` is not valid; write a rate such as 3/10m/user"),
+            )
         })?;
-        let rate = RateLimit { max_actions, period, rule: format!("{}{path}", table.cluster) };
+        let rate = RateLimit {
+            max_actions,
+            period,
+            rule: format!("{}{path}", table.cluster),
+        };
         require.get_or_insert_default().rates.insert(rate);
     }
     if allow.is_none() && deny.is_empty() && require.is_none() {
         let why = "has no effect; write allow, deny, require or rate";
         return invalid(format!("policy of `{path}`"), why);
     }
-    Ok(Rule { cluster: table.cluster, path, allow, deny, require, applies_to })
+    Ok(Rule {
+        cluster: table.cluster,
+        path,
+        allow,
+        deny,
+        require,
+        applies_to,
+    })
 }
 
 fn parse_permissions(key: &str, names: &[String]) -> Result<BTreeSet<Permission>, Error> {
@@ -127,33 +180,49 @@ fn parse_permissions(key: &str, names: &[String]) -> Result<BTreeSet<Permission>
     let parse = |name: &String| {
         Permission::from_name(name).ok_or_else(|| {
             let known: Vec<_> = Permission::all().map(Permission::name).collect();
-            Error::value(key, format!("`{name}` is not valid; write {}", known.join(", ")))
+            Error::value(
+                key,
+                format!("`{name}` is not valid; write {}", known.join(", ")),
+            )
         })
     };
     names.iter().map(parse).collect()
 }
 
-fn parse_requirements(key: &str, require: RequireTable, mode: AuthMode) -> Result<Requirements, Error> {
+fn parse_requirements(
+    key: &str,
+    require: RequireTable,
+    mode: AuthMode,
+) -> Result<Requirements, Error> {
     if require.approvals > 1 {
         return invalid(key, "`approvals` must be 0 or 1");
     }
     if require.approvals > 0 && mode == AuthMode::None {
-        let why = "`approvals` is impossible if `auth.mode` is none, because there are no other users";
+        let why =
+            "`approvals` is impossible if `auth.mode` is none, because there are no other users";
         return invalid(key, why);
     }
     let parse_step_up = |text: String| {
         let time = parse_duration(&text).filter(|time| *time >= Duration::from_secs(3));
         time.ok_or_else(|| {
-            Error::value(key, format!("`step_up` must be a time of at least 3s, such as 5m, not `{text}`"))
+            Error::value(
+                key,
+                format!("`step_up` must be a time of at least 3s, such as 5m, not `{text}`"),
+            )
         })
     };
     let step_up = require.step_up.map(parse_step_up).transpose()?;
     if step_up.is_some() && matches!(mode, AuthMode::None | AuthMode::Proxy) {
-        let why =
-            format!("`step_up` is impossible if `auth.mode` is {mode}, because users cannot sign in again");
+        let why = format!(
+            "`step_up` is impossible if `auth.mode` is {mode}, because users cannot sign in again"
+        );
         return invalid(key, why);
     }
-    if require.ticket.as_ref().is_some_and(|ticket| ticket.is_empty() || ticket.len() > 100) {
+    if require
+        .ticket
+        .as_ref()
+        .is_some_and(|ticket| ticket.is_empty() || ticket.len() > 100)
+    {
         return invalid(key, "`ticket` must be a pattern such as INC-*");
     }
     Ok(Requirements {
@@ -168,8 +237,13 @@ fn parse_requirements(key: &str, require: RequireTable, mode: AuthMode) -> Resul
 
 /// Parses a rate such as `3/10m/user`.
 fn parse_rate(text: &str) -> Option<(u32, Duration)> {
-    let [max_actions, period, "user"] = text.split('/').collect::<Vec<_>>()[..] else { return None };
-    let max_actions = max_actions.parse().ok().filter(|max| (1..=10_000).contains(max))?;
+    let [max_actions, period, "user"] = text.split('/').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let max_actions = max_actions
+        .parse()
+        .ok()
+        .filter(|max| (1..=10_000).contains(max))?;
     Some((max_actions, parse_duration(period)?))
 }
 
@@ -192,21 +266,46 @@ pub(crate) mod tests {
 
     fn read(toml: &str) -> Result<Policy, String> {
         let tables: Tables = toml::from_str(toml).map_err(|error| error.to_string())?;
-        super::parse_policy(tables.policy, tables.mask, AuthMode::Static).map_err(|error| error.to_string())
+        super::parse_policy(tables.policy, tables.mask, AuthMode::Static)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn errors_name_the_key() {
         for (toml, expected) in [
-            ("[[policy]]\npath = 'a'\ndeny = { viewer = ['view'] }", "policy.path"),
+            (
+                "[[policy]]\npath = 'a'\ndeny = { viewer = ['view'] }",
+                "policy.path",
+            ),
             ("[[policy]]\npath = '/a'", "has no effect"),
-            ("[[policy]]\npath = '/a'\ndeny = { viewer = ['look'] }", "policy.deny of `/a`"),
-            ("[[policy]]\npath = '/a'\ndeny = { king = ['view'] }", "king"),
-            ("[[policy]]\npath = '/a'\nallow = { viewer = ['release'] }", "policy.allow of `/a`"),
-            ("[[policy]]\npath = '/a'\nallow = { operator = ['view'] }", "`view` is always allowed"),
-            ("[[policy]]\npath = '/a'\nrequire = { approvals = 2 }", "approvals"),
-            ("[[policy]]\npath = '/a'\nrequire = { step_up = '5' }", "step_up"),
-            ("[[policy]]\npath = '/a'\nrequire = { tikcet = 'x' }", "tikcet"),
+            (
+                "[[policy]]\npath = '/a'\ndeny = { viewer = ['look'] }",
+                "policy.deny of `/a`",
+            ),
+            (
+                "[[policy]]\npath = '/a'\ndeny = { king = ['view'] }",
+                "king",
+            ),
+            (
+                "[[policy]]\npath = '/a'\nallow = { viewer = ['release'] }",
+                "policy.allow of `/a`",
+            ),
+            (
+                "[[policy]]\npath = '/a'\nallow = { operator = ['view'] }",
+                "`view` is always allowed",
+            ),
+            (
+                "[[policy]]\npath = '/a'\nrequire = { approvals = 2 }",
+                "approvals",
+            ),
+            (
+                "[[policy]]\npath = '/a'\nrequire = { step_up = '5' }",
+                "step_up",
+            ),
+            (
+                "[[policy]]\npath = '/a'\nrequire = { tikcet = 'x' }",
+                "tikcet",
+            ),
             ("[[policy]]\npath = '/a'\nrate = 'often'", "policy.rate"),
             ("[[mask]]\npath = '/a//b'", "mask.path"),
         ] {
@@ -220,8 +319,13 @@ pub(crate) mod tests {
         for require in ["approvals = 1", "step_up = '5m'"] {
             let toml = format!("[[policy]]\npath = '/a'\nrequire = {{ {require} }}");
             let tables: Tables = toml::from_str(&toml).unwrap();
-            let error = parse_policy(tables.policy, tables.mask, AuthMode::None).unwrap_err().to_string();
-            assert!(error.contains("policy.require of `/a`") && error.contains("is impossible"), "{error}");
+            let error = parse_policy(tables.policy, tables.mask, AuthMode::None)
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains("policy.require of `/a`") && error.contains("is impossible"),
+                "{error}"
+            );
         }
     }
 
@@ -229,11 +333,30 @@ pub(crate) mod tests {
     fn durations_and_rates_are_parsed() {
         assert_eq!(parse_duration("90s"), Some(Duration::from_secs(90)));
         assert_eq!(parse_duration("2h"), Some(Duration::from_secs(7_200)));
-        for invalid in ["", "m", "0m", "5", "-5m", "25h", "99999999999999999999h", "5µ"] {
+        for invalid in [
+            "",
+            "m",
+            "0m",
+            "5",
+            "-5m",
+            "25h",
+            "99999999999999999999h",
+            "5µ",
+        ] {
             assert_eq!(parse_duration(invalid), None, "{invalid}");
         }
-        assert_eq!(parse_rate("3/10m/user"), Some((3, Duration::from_secs(600))));
-        for invalid in ["3/10m", "0/10m/user", "3/10m/user/x", "/10m/user", "3//user", "3/10m/all"] {
+        assert_eq!(
+            parse_rate("3/10m/user"),
+            Some((3, Duration::from_secs(600)))
+        );
+        for invalid in [
+            "3/10m",
+            "0/10m/user",
+            "3/10m/user/x",
+            "/10m/user",
+            "3//user",
+            "3/10m/all",
+        ] {
             assert_eq!(parse_rate(invalid), None, "{invalid}");
         }
     }

@@ -16,14 +16,18 @@ struct RecipeFile {
 }
 
 pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
-    let all = tables.into_iter().try_fold(Declarations::default(), |declarations, table| {
-        let name = table.name.clone();
-        let invalid = |error: DeclarationError| match error.key() {
-            "name" => Error::value("recipe.name", format!("`{name}`: {error}")),
-            key => Error::value(format!("recipe.{name}.{key}"), error.to_string()),
-        };
-        DeclaredRecipe::new(table).and_then(|declared| declarations.with(declared)).map_err(invalid)
-    })?;
+    let all = tables
+        .into_iter()
+        .try_fold(Declarations::default(), |declarations, table| {
+            let name = table.name.clone();
+            let invalid = |error: DeclarationError| match error.key() {
+                "name" => Error::value("recipe.name", format!("`{name}`: {error}")),
+                key => Error::value(format!("recipe.{name}.{key}"), error.to_string()),
+            };
+            DeclaredRecipe::new(table)
+                .and_then(|declared| declarations.with(declared))
+                .map_err(invalid)
+        })?;
     Ok(Arc::new(all))
 }
 
@@ -41,13 +45,13 @@ mod tests {
     use super::*;
 
     fn parse(toml: &str) -> Result<Arc<Declarations>, String> {
-        parse_recipes(from_toml(toml).map_err(|error| error.to_string())?).map_err(|error| error.to_string())
+        parse_recipes(from_toml(toml).map_err(|error| error.to_string())?)
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn errors_name_the_recipe_and_key() {
-        let valid =
-            "[[recipe]]\nname = 'orders'\npath = '/app/*'\nkind = 'mutex'\nmembers = 'n-(?<sequence>\\d+)'\n";
+        let valid = "[[recipe]]\nname = 'orders'\npath = '/app/*'\nkind = 'mutex'\nmembers = 'n-(?<sequence>\\d+)'\n";
         assert_eq!(parse(valid).unwrap().iter().count(), 1);
         for (change, expected) in [
             ("readers = 'r'", "recipe.orders.readers"),
@@ -59,11 +63,26 @@ mod tests {
                 "[[recipe]]\nname = 'orders'\npath = '/b'\nkind = 'mutex'\nmembers = 'n'",
                 "recipe.name: `orders`",
             ),
-            ("[[recipe]]\nname = 'a b'\npath = '/b'\nkind = 'mutex'\nmembers = 'n'", "recipe.name: `a b`"),
-            ("[[recipe]]\nname = 'b'\npath = 'b'\nkind = 'mutex'\nmembers = 'n'", "recipe.b.path"),
-            ("[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'mutex'\nmembers = '('", "recipe.b.members"),
-            ("[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'semaphore'\nmembers = 'n'", "recipe.b.capacity"),
-            ("[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'read_write'\nmembers = 'n'", "recipe.b.readers"),
+            (
+                "[[recipe]]\nname = 'a b'\npath = '/b'\nkind = 'mutex'\nmembers = 'n'",
+                "recipe.name: `a b`",
+            ),
+            (
+                "[[recipe]]\nname = 'b'\npath = 'b'\nkind = 'mutex'\nmembers = 'n'",
+                "recipe.b.path",
+            ),
+            (
+                "[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'mutex'\nmembers = '('",
+                "recipe.b.members",
+            ),
+            (
+                "[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'semaphore'\nmembers = 'n'",
+                "recipe.b.capacity",
+            ),
+            (
+                "[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'read_write'\nmembers = 'n'",
+                "recipe.b.readers",
+            ),
             (
                 "[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'priority_queue'\nmembers = 'n'",
                 "recipe.b.members",
@@ -81,6 +100,9 @@ mod tests {
         let read = from_toml(text).unwrap();
         let written = to_toml(read.clone()).unwrap();
         assert_eq!(from_toml(&written).unwrap(), read, "{written}");
-        assert!(written.contains(r"members = 'n-(?<sequence>\d+)'"), "{written}");
+        assert!(
+            written.contains(r"members = 'n-(?<sequence>\d+)'"),
+            "{written}"
+        );
     }
 }

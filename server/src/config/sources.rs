@@ -40,10 +40,17 @@ impl Sources {
     pub(super) fn read(flags: &Flags) -> Result<Self, Error> {
         let default = || Some(PathBuf::from(DEFAULT_FILE)).filter(|path| path.exists());
         let file = flags.config.clone().or_else(default);
-        let mut sources = file.as_deref().map(Self::read_file).transpose()?.unwrap_or_default();
+        let mut sources = file
+            .as_deref()
+            .map(Self::read_file)
+            .transpose()?
+            .unwrap_or_default();
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         sources.apply(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))))?;
-        let cluster_key = sources.variable_keys.iter().find(|key| is_within(key, "cluster"));
+        let cluster_key = sources
+            .variable_keys
+            .iter()
+            .find(|key| is_within(key, "cluster"));
         if let Some(key) = cluster_key.filter(|_| !flags.zookeeper.is_empty()) {
             let why = "--zookeeper and ZOOSCOPE_ZOOKEEPER would override this; set ZOOSCOPE__CLUSTER__0__ZOOKEEPER instead";
             return invalid(variable_name(key), why);
@@ -52,26 +59,48 @@ impl Sources {
     }
 
     fn read_file(path: &Path) -> Result<Self, Error> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+        let text = std::fs::read_to_string(path).map_err(|source| Error::Unreadable {
+            path: path.to_owned(),
+            source,
+        })?;
         let table: Table = toml::from_str(&text).map_err(|error| {
             // The complete error would quote the line, which may contain a secret.
             let offset = error.span().map_or(0, |span| span.start);
-            let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+            let line = 1 + text
+                .bytes()
+                .take(offset)
+                .filter(|byte| *byte == b'\n')
+                .count();
             Error::value(
                 "config",
-                format!("correct line {line} of `{}`: {}", path.display(), error.message()),
+                format!(
+                    "correct line {line} of `{}`: {}",
+                    path.display(),
+                    error.message()
+                ),
             )
         })?;
-        let file_has_passwords = table.get("auth").and_then(|auth| auth.get("user")).is_some();
-        Ok(Self { file: Some(path.to_owned()), text, file_has_passwords, table, variable_keys: Vec::new() })
+        let file_has_passwords = table
+            .get("auth")
+            .and_then(|auth| auth.get("user"))
+            .is_some();
+        Ok(Self {
+            file: Some(path.to_owned()),
+            text,
+            file_has_passwords,
+            table,
+            variable_keys: Vec::new(),
+        })
     }
 
     fn apply(&mut self, variables: impl Iterator<Item = (String, String)>) -> Result<(), Error> {
         let mut values = Vec::new();
         for (name, text) in variables {
             match name.strip_prefix(PREFIX) {
-                Some(key) => values.push((key.to_ascii_lowercase().replace("__", "."), parse_value(&text))),
+                Some(key) => values.push((
+                    key.to_ascii_lowercase().replace("__", "."),
+                    parse_value(&text),
+                )),
                 None => refuse_unknown(&name, &text)?,
             }
         }
@@ -79,7 +108,8 @@ impl Sources {
         let order = |part: &str| (part.parse::<usize>().ok(), part.to_owned());
         values.sort_by_cached_key(|(key, _)| key.split('.').map(order).collect::<Vec<_>>());
         for (key, value) in values {
-            *entry(&mut self.table, &key).map_err(|why| Error::value(variable_name(&key), why))? = value;
+            *entry(&mut self.table, &key)
+                .map_err(|why| Error::value(variable_name(&key), why))? = value;
             self.variable_keys.push(key);
         }
         Ok(())
@@ -89,7 +119,11 @@ impl Sources {
         serde_path_to_error::deserialize(Value::Table(self.table.clone())).map_err(|error| {
             let key = error.path().to_string().replace('[', ".").replace(']', "");
             let (why, source) = (without_value(error.inner().message()), self.source(&key));
-            let advice = if why.ends_with("expected a string") { "add quotes in" } else { "correct" };
+            let advice = if why.ends_with("expected a string") {
+                "add quotes in"
+            } else {
+                "correct"
+            };
             Error::value(key, format!("{why}; {advice} {source}"))
         })
     }
@@ -112,20 +146,42 @@ impl Config {
         }
         let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
         if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
-            *clusters = clusters.iter().cycle().take(self.clusters.len()).cloned().collect();
+            *clusters = clusters
+                .iter()
+                .cycle()
+                .take(self.clusters.len())
+                .cloned()
+                .collect();
         }
 
         // A later value replaces an earlier one: defaults, then the file and variables, then flags.
         let mut settings = BTreeMap::new();
         let mut add = |key: &str, value: Value, source: &str| {
-            let is_secret = key.rsplit('.').next().is_some_and(|name| SECRET_KEYS.contains(&name));
+            let is_secret = key
+                .rsplit('.')
+                .next()
+                .is_some_and(|name| SECRET_KEYS.contains(&name));
             let value = if is_secret { "(hidden)".into() } else { value };
-            settings
-                .insert(key.to_owned(), Setting { key: key.to_owned(), value, source: source.to_owned() });
+            settings.insert(
+                key.to_owned(),
+                Setting {
+                    key: key.to_owned(),
+                    value,
+                    source: source.to_owned(),
+                },
+            );
         };
-        flatten(defaults).into_iter().for_each(|(key, value)| add(&key, value, "default"));
+        flatten(defaults)
+            .into_iter()
+            .for_each(|(key, value)| add(&key, value, "default"));
         add("auth.mode", self.auth.mode.to_string().into(), "default");
-        add("auth.idle", humantime::format_duration(self.auth.idle).to_string().into(), "default");
+        add(
+            "auth.idle",
+            humantime::format_duration(self.auth.idle)
+                .to_string()
+                .into(),
+            "default",
+        );
         for (key, value) in flatten(sources.table.clone()) {
             add(&key, value, &sources.source(&key));
         }
@@ -133,15 +189,30 @@ impl Config {
             add("listen", listen.clone().into(), &flag_source("listen"));
         }
         if let Some(folder) = &flags.data_dir {
-            add("data_dir", folder.display().to_string().into(), &flag_source("data-dir"));
+            add(
+                "data_dir",
+                folder.display().to_string().into(),
+                &flag_source("data-dir"),
+            );
         }
         if flags.read_only {
             add("read_only", true.into(), &flag_source("read-only"));
         }
         for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
-            let (connect, source) = (cluster.mirror_access.connect.to_string(), flag_source("zookeeper"));
-            add(&format!("cluster.{index}.name"), cluster.name.clone().into(), &source);
-            add(&format!("cluster.{index}.zookeeper"), connect.into(), &source);
+            let (connect, source) = (
+                cluster.mirror_access.connect.to_string(),
+                flag_source("zookeeper"),
+            );
+            add(
+                &format!("cluster.{index}.name"),
+                cluster.name.clone().into(),
+                &source,
+            );
+            add(
+                &format!("cluster.{index}.zookeeper"),
+                connect.into(),
+                &source,
+            );
         }
         if self.auth.mode != AuthMode::None {
             settings.remove("auth.loopback_role");
@@ -165,8 +236,13 @@ pub(super) fn without_value(message: &str) -> String {
 /// The flag if it is on the command line, otherwise its variable.
 fn flag_source(name: &str) -> String {
     let flag = format!("--{name}");
-    let is_argument = std::env::args_os().any(|argument| argument.to_string_lossy().starts_with(&flag));
-    if is_argument { flag } else { format!("ZOOSCOPE_{}", name.to_uppercase().replace('-', "_")) }
+    let is_argument =
+        std::env::args_os().any(|argument| argument.to_string_lossy().starts_with(&flag));
+    if is_argument {
+        flag
+    } else {
+        format!("ZOOSCOPE_{}", name.to_uppercase().replace('-', "_"))
+    }
 }
 
 fn variable_name(key: &str) -> String {
@@ -174,7 +250,8 @@ fn variable_name(key: &str) -> String {
 }
 
 fn is_within(key: &str, parent: &str) -> bool {
-    key.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    key.strip_prefix(parent)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
@@ -193,16 +270,22 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
         "URL",
         "ZOOKEEPER",
     ];
-    let Some(rest) = name.strip_prefix("ZOOSCOPE_") else { return Ok(()) };
+    let Some(rest) = name.strip_prefix("ZOOSCOPE_") else {
+        return Ok(());
+    };
     // Kubernetes sets `<service>_PORT` to a URL. A plain number is a user's attempt to set the port.
     let is_service_url = name.ends_with("_PORT") && value.contains("://");
-    let is_from_kubernetes = is_service_url || name.contains("_SERVICE_") || name.contains("_PORT_");
+    let is_from_kubernetes =
+        is_service_url || name.contains("_SERVICE_") || name.contains("_PORT_");
     let is_from_tests = matches!(rest, "BIN" | "FAILPOINTS") || rest.starts_with("PEERS_");
     if KNOWN.contains(&rest) || is_from_kubernetes || is_from_tests {
         return Ok(());
     }
     if name.ends_with("_PORT") {
-        return invalid(name, "unknown variable; set the port with ZOOSCOPE_LISTEN, as in 127.0.0.1:9180");
+        return invalid(
+            name,
+            "unknown variable; set the port with ZOOSCOPE_LISTEN, as in 127.0.0.1:9180",
+        );
     }
     invalid(
         name,
@@ -222,7 +305,9 @@ fn parse_value(text: &str) -> Value {
 fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
     let empty = || Value::Table(Table::new());
     let mut parts = key.split('.');
-    let mut value = table.entry(parts.next().unwrap_or_default()).or_insert_with(empty);
+    let mut value = table
+        .entry(parts.next().unwrap_or_default())
+        .or_insert_with(empty);
     for part in parts {
         let index = part.parse::<usize>().ok();
         if index.is_some() && *value == empty() {
@@ -232,13 +317,17 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
             (Value::Table(table), None) => table.entry(part).or_insert_with(empty),
             (Value::Array(list), index) => {
                 let next = list.len();
-                let index = index
-                    .filter(|index| *index <= next)
-                    .ok_or_else(|| format!("lists are numbered from 0; write {next} instead of `{part}`"))?;
+                let index = index.filter(|index| *index <= next).ok_or_else(|| {
+                    format!("lists are numbered from 0; write {next} instead of `{part}`")
+                })?;
                 list.resize_with(next.max(index + 1), empty);
                 &mut list[index]
             }
-            _ => return Err(format!("there is no key `{part}` here; see console.example.toml")),
+            _ => {
+                return Err(format!(
+                    "there is no key `{part}` here; see console.example.toml"
+                ));
+            }
         };
     }
     Ok(value)
@@ -250,11 +339,17 @@ fn flatten(table: Table) -> BTreeMap<String, Value> {
     while let Some((key, value)) = pending.pop() {
         match value {
             Value::Table(table) => {
-                pending.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)));
+                pending.extend(
+                    table
+                        .into_iter()
+                        .map(|(name, value)| (format!("{key}.{name}"), value)),
+                );
             }
             Value::Array(list) if list.iter().any(Value::is_table) => {
                 pending.extend(
-                    list.into_iter().enumerate().map(|(index, value)| (format!("{key}.{index}"), value)),
+                    list.into_iter()
+                        .enumerate()
+                        .map(|(index, value)| (format!("{key}.{index}"), value)),
                 );
             }
             value => drop(values.insert(key, value)),
@@ -271,25 +366,44 @@ mod tests {
     #[test]
     fn every_example_key_works_as_variable() {
         // Includes the keys that are commented out.
-        let lines = EXAMPLE.lines().filter(|line| *line != "trusted_proxies = []");
-        let lines =
-            lines.map(|line| line.trim_start_matches('#')).filter(|line| line.parse::<Table>().is_ok());
+        let lines = EXAMPLE
+            .lines()
+            .filter(|line| *line != "trusted_proxies = []");
+        let lines = lines
+            .map(|line| line.trim_start_matches('#'))
+            .filter(|line| line.parse::<Table>().is_ok());
         let text = lines.collect::<Vec<_>>().join("\n");
         let values = flatten(text.parse().unwrap());
         assert!(values.len() > 110, "{}", values.len());
         let mut sources = Sources::default();
-        let unquoted = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        sources.apply(values.iter().map(|(key, value)| (variable_name(key), unquoted(value)))).unwrap();
-        assert_eq!(sources.parse::<File>().unwrap(), toml::from_str(&text).unwrap());
+        let unquoted = |value: &Value| {
+            value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned)
+        };
+        sources
+            .apply(
+                values
+                    .iter()
+                    .map(|(key, value)| (variable_name(key), unquoted(value))),
+            )
+            .unwrap();
+        assert_eq!(
+            sources.parse::<File>().unwrap(),
+            toml::from_str(&text).unwrap()
+        );
     }
 
     #[test]
     fn list_can_have_more_than_ten_entries() {
         let mut sources = Sources::default();
         sources
-            .apply(
-                (0..12).rev().map(|index| (format!("{PREFIX}ALLOWED_HOSTS__{index}"), format!("h{index}"))),
-            )
+            .apply((0..12).rev().map(|index| {
+                (
+                    format!("{PREFIX}ALLOWED_HOSTS__{index}"),
+                    format!("h{index}"),
+                )
+            }))
             .unwrap();
         assert_eq!(sources.parse::<File>().unwrap().allowed_hosts[11], "h11");
     }
@@ -304,7 +418,9 @@ mod tests {
             ("ZOOSCOPE_SERVICE_HOST", "10.0.0.1"),
             ("ZOOSCOPE_SERVICE_PORT", "9180"),
         ];
-        let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let variables = variables
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
         Sources::default().apply(variables).unwrap();
     }
 
@@ -323,8 +439,14 @@ mod tests {
         ] {
             let mut sources = Sources::default();
             let applied = sources.apply([(name.to_owned(), "x".to_owned())].into_iter());
-            let error = applied.and_then(|()| sources.parse::<File>()).unwrap_err().to_string();
-            assert!(error.contains(name) && !error.contains('\n'), "{name}: {error}");
+            let error = applied
+                .and_then(|()| sources.parse::<File>())
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains(name) && !error.contains('\n'),
+                "{name}: {error}"
+            );
         }
     }
 }

@@ -8,7 +8,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use zooscope_protocol::api::{
-    ApprovalRequired, ExecuteRequest, FreezeBody, PermissionBody, PermissionsBody, PlanBody, UserBody,
+    ApprovalRequired, ExecuteRequest, FreezeBody, PermissionBody, PermissionsBody, PlanBody,
+    UserBody,
 };
 use zooscope_protocol::{Action, RefusalCode};
 
@@ -38,12 +39,19 @@ pub(super) async fn execute(
     Path(Digest { digest }): Path<Digest>,
     Body(request): Body<ExecuteRequest>,
 ) -> Result<Response, Problem> {
-    let result = app.tasks.spawn(async move { context.execute(&digest, &request).await }).await;
+    let result = app
+        .tasks
+        .spawn(async move { context.execute(&digest, &request).await })
+        .await;
     match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
         Ok(result) => Ok(Json(result).into_response()),
-        Err(ExecuteError::AwaitsApproval(approval)) => {
-            Ok((StatusCode::ACCEPTED, Json(ApprovalRequired { approval: *approval })).into_response())
-        }
+        Err(ExecuteError::AwaitsApproval(approval)) => Ok((
+            StatusCode::ACCEPTED,
+            Json(ApprovalRequired {
+                approval: *approval,
+            }),
+        )
+            .into_response()),
         Err(ExecuteError::Refused(refusal)) => Err(refusal.into()),
         Err(ExecuteError::PlanChanged(plan)) => Err(Problem::plan_changed(*plan)),
     }
@@ -60,7 +68,11 @@ pub(super) async fn permissions(
     let permissions = Permission::all().map(|permission| {
         // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
         let ignores_rules = is_hidden && !permission.writes();
-        let paths = if ignores_rules { BTreeSet::new() } else { BTreeSet::from([path.clone()]) };
+        let paths = if ignores_rules {
+            BTreeSet::new()
+        } else {
+            BTreeSet::from([path.clone()])
+        };
         let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
         PermissionBody {
             permission: permission.name().to_owned(),
@@ -69,7 +81,10 @@ pub(super) async fn permissions(
             requirements: check.map(Into::into).unwrap_or_default(),
         }
     });
-    Ok(Json(PermissionsBody { permissions: permissions.collect(), path }))
+    Ok(Json(PermissionsBody {
+        permissions: permissions.collect(),
+        path,
+    }))
 }
 
 /// Freezes or unfreezes all actions.
@@ -80,17 +95,31 @@ pub(super) async fn freeze(
 ) -> Result<Json<UserBody>, Problem> {
     let reason = reason.trim().to_owned();
     if !(3..=500).contains(&reason.chars().count()) {
-        return Err(Problem::new(RefusalCode::NoReason, "give a `reason` of 3 to 500 characters"));
+        return Err(Problem::new(
+            RefusalCode::NoReason,
+            "give a `reason` of 3 to 500 characters",
+        ));
     }
-    let (permission, verb) =
-        if on { (Permission::Freeze, "freeze") } else { (Permission::Unfreeze, "unfreeze") };
-    app.authorize_change(&principal, permission, "freeze").await?;
-    let event =
-        app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
+    let (permission, verb) = if on {
+        (Permission::Freeze, "freeze")
+    } else {
+        (Permission::Unfreeze, "unfreeze")
+    };
+    app.authorize_change(&principal, permission, "freeze")
+        .await?;
+    let event = app
+        .audit
+        .record_event_intent(
+            &principal,
+            "freeze",
+            format!("{verb} all actions: {reason}"),
+        )
+        .await;
     // Freezing must work on a full disk. Unfreezing needs the audit log.
     let event = if on { event.ok() } else { Some(event?) };
     let (shared, by) = (app.clone(), on.then(|| principal.name.clone()));
-    let saved = tokio::task::spawn_blocking(move || shared.authorizer.freeze.set(by, &reason)).await;
+    let saved =
+        tokio::task::spawn_blocking(move || shared.authorizer.freeze.set(by, &reason)).await;
     let error = match saved {
         Ok(saved) => saved.err().map(|error| error_chain(&error)),
         Err(error) => Some(error_chain(&error)),

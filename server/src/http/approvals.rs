@@ -24,7 +24,11 @@ pub(super) async fn approve(
     Path(id): Path<String>,
     Body(decision): Body<ApprovalDecision>,
 ) -> Result<Json<ApprovalBody>, Problem> {
-    Ok(Json(actions.decide_approval(&principal, &id, &decision, true).await?))
+    Ok(Json(
+        actions
+            .decide_approval(&principal, &id, &decision, true)
+            .await?,
+    ))
 }
 
 pub(super) async fn reject(
@@ -33,5 +37,9 @@ pub(super) async fn reject(
     Path(id): Path<String>,
     Body(decision): Body<ApprovalDecision>,
 ) -> Result<Json<ApprovalBody>, Problem> {
-    Ok(Json(actions.decide_approval(&principal, &id, &decision, false).await?))
+    Ok(Json(
+        actions
+            .decide_approval(&principal, &id, &decision, false)
+            .await?,
+    ))
 }

@@ -25,15 +25,21 @@ pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) 
     let path = uri.path().trim_start_matches('/');
     let is_page = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");
     if is_page {
-        return ([(header::CACHE_CONTROL, "no-cache")], Html(page(&app.config.listen.base_path)))
+        return (
+            [(header::CACHE_CONTROL, "no-cache")],
+            Html(page(&app.config.listen.base_path)),
+        )
             .into_response();
     }
-    file(path, &headers).unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
+    file(path, &headers)
+        .unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
 }
 
 /// The other files refer to each other by relative URLs.
 fn page(base_path: &str) -> String {
-    let Some(page) = Site::get(PAGE) else { return NO_SITE.to_owned() };
+    let Some(page) = Site::get(PAGE) else {
+        return NO_SITE.to_owned();
+    };
     String::from_utf8_lossy(&page.data).replace("%BASE_PATH%", base_path)
 }
 
@@ -42,26 +48,48 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         return None;
     }
     let original = Site::get(path)?;
-    let etag = format!("\"{}\"", hex::encode(&original.metadata.sha256_hash()[..16]));
+    let etag = format!(
+        "\"{}\"",
+        hex::encode(&original.metadata.sha256_hash()[..16])
+    );
     let cache_headers = [
         (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
         (header::VARY, "Accept-Encoding"),
         (header::ETAG, &etag),
     ];
-    if headers.get(header::IF_NONE_MATCH).is_some_and(|cached| cached == etag.as_str()) {
+    if headers
+        .get(header::IF_NONE_MATCH)
+        .is_some_and(|cached| cached == etag.as_str())
+    {
         return Some((StatusCode::NOT_MODIFIED, cache_headers).into_response());
     }
-    let accepted = headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    let accepted = headers
+        .get(header::ACCEPT_ENCODING)
+        .and_then(|value| value.to_str().ok());
     let (encoding, body) = compressed(path, accepted.unwrap_or_default()).unzip();
     let encoding = AppendHeaders(encoding.map(|name| (header::CONTENT_ENCODING, name)));
     let content_type = [(header::CONTENT_TYPE, original.metadata.mimetype())];
-    Some((cache_headers, content_type, encoding, body.unwrap_or(original.data)).into_response())
+    Some(
+        (
+            cache_headers,
+            content_type,
+            encoding,
+            body.unwrap_or(original.data),
+        )
+            .into_response(),
+    )
 }
 
 /// The best of the encodings that the browser accepts and the bundler made.
 fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, [u8]>)> {
-    let accepts =
-        |name: &str| accepted.split(',').any(|item| item.split(';').next().map(str::trim) == Some(name));
-    let mut encodings = [("br", "br"), ("gzip", "gz")].into_iter().filter(|(name, _)| accepts(name));
-    encodings.find_map(|(name, extension)| Some((name, Site::get(&format!("{path}.{extension}"))?.data)))
+    let accepts = |name: &str| {
+        accepted
+            .split(',')
+            .any(|item| item.split(';').next().map(str::trim) == Some(name))
+    };
+    let mut encodings = [("br", "br"), ("gzip", "gz")]
+        .into_iter()
+        .filter(|(name, _)| accepts(name));
+    encodings
+        .find_map(|(name, extension)| Some((name, Site::get(&format!("{path}.{extension}"))?.data)))
 }

@@ -54,12 +54,20 @@ pub(super) async fn page(
     Query(query): Query<AuditQuery>,
 ) -> Result<Json<AuditPage>, Problem> {
     if query.format.is_some() {
-        return Err(Problem::bad_request("`format` is only valid for /api/v1/audit/export"));
+        return Err(Problem::bad_request(
+            "`format` is only valid for /api/v1/audit/export",
+        ));
     }
     let limit = parse_limit(query.limit, 100)?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
-    let mut page = app.audit.page(filter, limit).await.map_err(|error| read_error(&error))?;
-    page.items.iter_mut().for_each(|entry| redact(&app, &principal, entry));
+    let mut page = app
+        .audit
+        .page(filter, limit)
+        .await
+        .map_err(|error| read_error(&error))?;
+    page.items
+        .iter_mut()
+        .for_each(|entry| redact(&app, &principal, entry));
     Ok(Json(page))
 }
 
@@ -69,21 +77,39 @@ pub(super) async fn action(
     principal: Principal,
     Path(id): Path<String>,
 ) -> Result<Json<AuditAction>, Problem> {
-    let not_found = || Problem::new(RefusalCode::NotFound, "the audit log has no action with this id");
+    let not_found = || {
+        Problem::new(
+            RefusalCode::NotFound,
+            "the audit log has no action with this id",
+        )
+    };
     if id.len() > 64 {
         return Err(not_found());
     }
-    let mut action =
-        app.audit.action(&id).await.map_err(|error| read_error(&error))?.ok_or_else(not_found)?;
+    let mut action = app
+        .audit
+        .action(&id)
+        .await
+        .map_err(|error| read_error(&error))?
+        .ok_or_else(not_found)?;
     if let Some(own) = own_subject(&app, &principal)
         && action.lines.iter().any(|entry| entry.subject != own)
     {
         return Err(not_found());
     }
-    action.lines.iter_mut().for_each(|entry| redact(&app, &principal, entry));
-    let cluster = action.lines.first().map(|entry| entry.cluster.clone()).unwrap_or_default();
+    action
+        .lines
+        .iter_mut()
+        .for_each(|entry| redact(&app, &principal, entry));
+    let cluster = action
+        .lines
+        .first()
+        .map(|entry| entry.cluster.clone())
+        .unwrap_or_default();
     let visibility = app.authorizer.visibility(&principal, &cluster);
-    action.snapshots.retain(|snapshot| visibility.can_see(&snapshot.path));
+    action
+        .snapshots
+        .retain(|snapshot| visibility.can_see(&snapshot.path));
     for snapshot in &mut action.snapshots {
         if !visibility.can_see_data(&snapshot.path) {
             (snapshot.data, snapshot.masked) = (Bytes::default(), true);
@@ -101,21 +127,27 @@ fn redact(app: &App, principal: &Principal, entry: &mut AuditEntry) {
 
 /// The subject whose entries the caller may read; `None` for all.
 fn own_subject(app: &App, principal: &Principal) -> Option<String> {
-    let all = app.authorizer.check_at(principal, Permission::ReadAudit, None, "*");
+    let all = app
+        .authorizer
+        .check_at(principal, Permission::ReadAudit, None, "*");
     all.is_err().then(|| principal.subject.clone())
 }
 
 fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Problem> {
     let text = |key: &str, value: Option<String>| match value {
-        Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
-            Err(Problem::bad_request(format!("`{key}` must have at most {MAX_FILTER_CHARS} characters")))
-        }
+        Some(text) if text.chars().count() > MAX_FILTER_CHARS => Err(Problem::bad_request(
+            format!("`{key}` must have at most {MAX_FILTER_CHARS} characters"),
+        )),
         value => Ok(value.filter(|text| !text.is_empty())),
     };
-    let kinds: Vec<String> =
-        text("kind", query.kind)?.iter().flat_map(|kinds| kinds.split(',')).map(str::to_owned).collect();
-    let is_kind =
-        |text: &String| !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+    let kinds: Vec<String> = text("kind", query.kind)?
+        .iter()
+        .flat_map(|kinds| kinds.split(','))
+        .map(str::to_owned)
+        .collect();
+    let is_kind = |text: &String| {
+        !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+    };
     if kinds.len() > MAX_KINDS || !kinds.iter().all(is_kind) {
         return Err(Problem::bad_request(
             "`kind` must be one or more kinds of entries, for example release,requeue",
@@ -123,8 +155,13 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
     }
     let outcome = text("outcome", query.outcome)?;
     let known = ["done", "refused", "unknown", "denied", Filter::OPEN_OUTCOME];
-    if outcome.as_ref().is_some_and(|outcome| !known.contains(&outcome.as_str())) {
-        return Err(Problem::bad_request("`outcome` must be done, refused, unknown, denied or open"));
+    if outcome
+        .as_ref()
+        .is_some_and(|outcome| !known.contains(&outcome.as_str()))
+    {
+        return Err(Problem::bad_request(
+            "`outcome` must be done, refused, unknown, denied or open",
+        ));
     }
     Ok(Filter {
         after: query.after,
@@ -132,7 +169,12 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
         who: text("who", query.who)?,
         kinds,
         cluster: text("cluster", query.cluster)?,
-        path: query.path.as_deref().filter(|text| !text.is_empty()).map(parse_path).transpose()?,
+        path: query
+            .path
+            .as_deref()
+            .filter(|text| !text.is_empty())
+            .map(parse_path)
+            .transpose()?,
         outcome,
         from: query.from,
         to: query.to,
@@ -143,5 +185,8 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
 
 fn read_error(error: &AuditError) -> Problem {
     tracing::error!(error = %error_chain(error), "the audit log cannot be read");
-    Problem::new(RefusalCode::NoAudit, "the audit log cannot be read; see the server's log")
+    Problem::new(
+        RefusalCode::NoAudit,
+        "the audit log cannot be read; see the server's log",
+    )
 }

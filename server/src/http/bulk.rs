@@ -43,7 +43,11 @@ pub(super) async fn progress(
     Query(query): Query<ProgressQuery>,
 ) -> Result<Json<BulkProgress>, Problem> {
     let limit = parse_limit(query.limit, 100)?;
-    Ok(Json(context.bulk_progress(&digest, query.after.unwrap_or(0), limit)?))
+    Ok(Json(context.bulk_progress(
+        &digest,
+        query.after.unwrap_or(0),
+        limit,
+    )?))
 }
 
 pub(super) async fn stop(

@@ -39,7 +39,11 @@ pub(super) async fn events(
 ) -> Result<Json<JournalPage>, Problem> {
     let within = query.path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(query.limit, 1_000)?;
-    Ok(Json(cluster.events_after(query.after, within.as_ref(), limit)))
+    Ok(Json(cluster.events_after(
+        query.after,
+        within.as_ref(),
+        limit,
+    )))
 }
 
 /// One stream serves all clusters, because each subscription names its cluster.
@@ -49,8 +53,9 @@ pub(super) async fn stream(
     request: Request,
 ) -> Result<Response, Problem> {
     stream::upgrade(app, streams, principal, request).map_err(|error| {
-        let detail =
-            format!("this address is a WebSocket stream, but the request is not a handshake: {error}");
+        let detail = format!(
+            "this address is a WebSocket stream, but the request is not a handshake: {error}"
+        );
         Problem::bad_request(detail)
     })
 }

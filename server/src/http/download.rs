@@ -11,14 +11,20 @@ pub(super) fn file_headers(media_type: &str, name: &str) -> [(HeaderName, String
     let name = safe_file_name(name);
     [
         (header::CONTENT_TYPE, media_type.to_owned()),
-        (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"; filename*=UTF-8''{name}")),
+        (
+            header::CONTENT_DISPOSITION,
+            format!("attachment; filename=\"{name}\"; filename*=UTF-8''{name}"),
+        ),
         (header::CONTENT_SECURITY_POLICY, SANDBOX_POLICY.to_owned()),
     ]
 }
 
 /// Keeps the end of a long name, which has the extension. The result is never empty, hidden, a path or a command-line option.
 fn safe_file_name(name: &str) -> String {
-    let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
+    let name = name.replace(
+        |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c),
+        "_",
+    );
     match name[name.len().saturating_sub(MAX_NAME_LENGTH)..]
         .trim_start_matches(['.', '-'])
         .trim_end_matches('.')
@@ -45,6 +51,9 @@ mod tests {
         ] {
             assert_eq!(safe_file_name(name), expected, "{name:?}");
         }
-        assert_eq!(safe_file_name(&format!("{}.json", "x".repeat(1_000))).len(), MAX_NAME_LENGTH);
+        assert_eq!(
+            safe_file_name(&format!("{}.json", "x".repeat(1_000))).len(),
+            MAX_NAME_LENGTH
+        );
     }
 }

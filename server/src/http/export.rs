@@ -106,14 +106,20 @@ pub(super) async fn export(
     Query(query): Query<ExportQuery>,
 ) -> Result<Response, Problem> {
     // Other sites can make a browser send this request, which reads from ZooKeeper and writes to the audit log.
-    if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+    if headers
+        .get("sec-fetch-site")
+        .is_some_and(|site| site == "cross-site")
+    {
         let detail = "exports must be started from the console's own site";
         return Err(Problem::new(RefusalCode::ForeignRequest, detail));
     }
     let path = parse_path(&query.path)?;
     let cluster = context.visible();
     let revision = cluster.revision();
-    if !matches!(revision.info().status, ClusterStatus::Live | ClusterStatus::ReadOnly) {
+    if !matches!(
+        revision.info().status,
+        ClusterStatus::Live | ClusterStatus::ReadOnly
+    ) {
         let detail = "the mirror may be out of date; see the status of the cluster";
         return Err(Problem::new(RefusalCode::NotLive, detail));
     }
@@ -122,19 +128,37 @@ pub(super) async fn export(
     }
     let app = &context.app;
     let permit = app.exports.acquire(Some(()), MAX_EXPORTS).ok_or_else(|| {
-        Problem::new(RefusalCode::Busy, "too many exports are running; try again when one has ended")
+        Problem::new(
+            RefusalCode::Busy,
+            "too many exports are running; try again when one has ended",
+        )
     })?;
     let znodes = revision.descendants(&path) + 1;
     let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);
-    let detail = format!("{znodes} znodes{}", if with_acls { " with their ACLs" } else { "" });
+    let detail = format!(
+        "{znodes} znodes{}",
+        if with_acls { " with their ACLs" } else { "" }
+    );
     let (principal, name) = (&context.principal, context.name());
-    app.audit.record_cluster_event(principal, "export", name, Some(&path), detail).await?;
+    app.audit
+        .record_cluster_event(principal, "export", name, Some(&path), detail)
+        .await?;
 
     let at = clock::now();
-    let time: String = at.to_string().chars().filter(char::is_ascii_alphanumeric).collect();
+    let time: String = at
+        .to_string()
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .collect();
     let file_name = format!("{name}{}-{time}.jsonl.gz", path.as_str().replace('/', "-"));
-    let header =
-        Header { format: FORMAT, cluster: name, path: &path, revision: revision.id(), at, acl: with_acls };
+    let header = Header {
+        format: FORMAT,
+        cluster: name,
+        path: &path,
+        revision: revision.id(),
+        at,
+        acl: with_acls,
+    };
     let mut file = GzEncoder::new(Vec::new(), Compression::fast());
     // Writing to memory cannot fail.
     file.write_all(&json_line(&header)).ok();
@@ -149,12 +173,18 @@ pub(super) async fn export(
         hash: Sha256::new(),
         _permit: permit,
     };
-    Ok((file_headers("application/gzip", &file_name), Body::from_stream(chunks(export))).into_response())
+    Ok((
+        file_headers("application/gzip", &file_name),
+        Body::from_stream(chunks(export)),
+    )
+        .into_response())
 }
 
 fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
     let chunks = stream::try_unfold(Some(export), async |export| {
-        let Some(export) = export else { return Ok(None) };
+        let Some(export) = export else {
+            return Ok(None);
+        };
         export.next_chunk().await.map(Some)
     });
     chunks.inspect_err(|error: &BoxError| {
@@ -170,7 +200,10 @@ impl Export {
         let mut size = 0;
         while size < CHUNK_BYTES {
             let Some(path) = self.next.take() else {
-                let end = Trailer { znodes: self.znodes, sha256: hex::encode(self.hash.finalize()) };
+                let end = Trailer {
+                    znodes: self.znodes,
+                    sha256: hex::encode(self.hash.finalize()),
+                };
                 self.file.write_all(&json_line(&end))?;
                 return Ok((self.file.finish()?, None));
             };
@@ -188,8 +221,14 @@ impl Export {
         let record = self.revision.record(&path).cloned().unwrap_or_default();
         let stat = record.stat;
         let (session, children_created) = (stat.owner(), stat.children_created());
-        let mut line = ExportedZnode { path, session, children_created, ..ExportedZnode::default() };
-        let is_complete = usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
+        let mut line = ExportedZnode {
+            path,
+            session,
+            children_created,
+            ..ExportedZnode::default()
+        };
+        let is_complete =
+            usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
         if !record.readable {
             let is_masked = !self.revision.visibility().can_see_data(&line.path);
             line.omitted = Some(if is_masked { "masked" } else { "unreadable" });
@@ -209,7 +248,8 @@ impl Export {
         if self.with_acls {
             match self.cluster.read_acl(&line.path).await {
                 Ok((acl, current)) => {
-                    line.changed |= (current.czxid, current.aversion) != (stat.czxid, stat.aversion);
+                    line.changed |=
+                        (current.czxid, current.aversion) != (stat.czxid, stat.aversion);
                     line.acl = Some(acl);
                 }
                 Err(Error::NoNode) => line.changed = true,

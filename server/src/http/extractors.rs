@@ -47,7 +47,8 @@ pub(super) struct TimeQuery {
 }
 
 pub(super) fn parse_path(text: &str) -> Result<ZnodePath, Problem> {
-    ZnodePath::parse(text).map_err(|error| Problem::new(RefusalCode::BadPath, format!("`path`: {error}")))
+    ZnodePath::parse(text)
+        .map_err(|error| Problem::new(RefusalCode::BadPath, format!("`path`: {error}")))
 }
 
 pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Problem> {
@@ -55,14 +56,19 @@ pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Pro
     if (1..=View::MAX_ROWS).contains(&limit) {
         Ok(limit as usize)
     } else {
-        Err(Problem::bad_request(format!("`limit` must be 1 to {}", View::MAX_ROWS)))
+        Err(Problem::bad_request(format!(
+            "`limit` must be 1 to {}",
+            View::MAX_ROWS
+        )))
     }
 }
 
 /// Whether the client asks for a media type by its name.
 pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     let values = headers.get_all(header::ACCEPT).iter();
-    values.filter_map(|value| value.to_str().ok()).any(|value| value.contains(media_type))
+    values
+        .filter_map(|value| value.to_str().ok())
+        .any(|value| value.contains(media_type))
 }
 
 impl FromRequestParts<App> for ClusterContext {
@@ -78,12 +84,17 @@ impl FromRequestParts<App> for ClusterContext {
             .await
             .map_err(|_| Problem::bad_request("the cluster is missing from the path"))?;
         let unknown = || {
-            let detail = format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
+            let detail =
+                format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
             Problem::new(RefusalCode::UnknownCluster, detail)
         };
         let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
         let principal = Principal::from_request_parts(parts, app).await?;
-        Ok(Self { app: app.clone(), cluster, principal })
+        Ok(Self {
+            app: app.clone(),
+            cluster,
+            principal,
+        })
     }
 }
 
@@ -91,13 +102,16 @@ impl FromRequestParts<App> for ActionContext {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let ClusterContext { cluster, principal, .. } =
-            ClusterContext::from_request_parts(parts, app).await?;
+        let ClusterContext {
+            cluster, principal, ..
+        } = ClusterContext::from_request_parts(parts, app).await?;
         let actions = parts.extensions.get::<Arc<Actions>>();
-        actions.and_then(|actions| actions.context(&cluster.config.name, principal)).ok_or_else(|| {
-            tracing::error!("a route is missing the extension with the actions");
-            Problem::internal()
-        })
+        actions
+            .and_then(|actions| actions.context(&cluster.config.name, principal))
+            .ok_or_else(|| {
+                tracing::error!("a route is missing the extension with the actions");
+                Problem::internal()
+            })
     }
 }
 
@@ -105,7 +119,9 @@ impl FromRequestParts<App> for VisibleCluster {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        Ok(ClusterContext::from_request_parts(parts, app).await?.visible())
+        Ok(ClusterContext::from_request_parts(parts, app)
+            .await?
+            .visible())
     }
 }
 
@@ -126,7 +142,9 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
         let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
-        query.map(|query| Self(query.0)).map_err(|rejection| Problem::bad_request(rejection.body_text()))
+        query
+            .map(|query| Self(query.0))
+            .map_err(|rejection| Problem::bad_request(rejection.body_text()))
     }
 }
 
@@ -152,13 +170,17 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (head, body) = request.into_parts();
         let Some(body) = read_limited(body, MAX_BYTES).await else {
-            return Err(Problem::new(RefusalCode::TooLarge, format!("the body exceeds {MAX_BYTES} bytes")));
+            return Err(Problem::new(
+                RefusalCode::TooLarge,
+                format!("the body exceeds {MAX_BYTES} bytes"),
+            ));
         };
         match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
             Ok(Json(body)) => Ok(Self(body)),
-            Err(JsonRejection::MissingJsonContentType(rejection)) => {
-                Err(Problem::new(RefusalCode::BadMediaType, rejection.body_text()))
-            }
+            Err(JsonRejection::MissingJsonContentType(rejection)) => Err(Problem::new(
+                RefusalCode::BadMediaType,
+                rejection.body_text(),
+            )),
             Err(rejection) => Err(Problem::new(RefusalCode::BadBody, rejection.body_text())),
         }
     }

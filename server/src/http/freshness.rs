@@ -29,8 +29,15 @@ struct Observation {
     scanned_at: Option<Timestamp>,
 }
 
-pub(super) async fn add_headers(State(app): State<App>, mut request: Request, next: Next) -> Response {
-    let Ok(cluster) = request.extract_parts_with_state::<VisibleCluster, _>(&app).await else {
+pub(super) async fn add_headers(
+    State(app): State<App>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let Ok(cluster) = request
+        .extract_parts_with_state::<VisibleCluster, _>(&app)
+        .await
+    else {
         return next.run(request).await;
     };
     let moment = Query::<Moment>::try_from_uri(request.uri()).ok();
@@ -44,14 +51,20 @@ pub(super) async fn add_headers(State(app): State<App>, mut request: Request, ne
 
     let headers = response.headers_mut();
     let status = serde_json::json!(freshness.status);
-    if let Some(status) = status.as_str().and_then(|status| HeaderValue::from_str(status).ok()) {
+    if let Some(status) = status
+        .as_str()
+        .and_then(|status| HeaderValue::from_str(status).ok())
+    {
         headers.insert(STATUS_HEADER, status);
     }
     if let Some(age_ms) = freshness.age_ms {
         headers.insert(AGE_HEADER, age_ms.into());
     }
     if let Some(scanned_at) = before.scanned_at.filter(|_| moment.is_none()) {
-        headers.insert(SCAN_AGE_HEADER, scanned_at.millis_until(clock::now()).into());
+        headers.insert(
+            SCAN_AGE_HEADER,
+            scanned_at.millis_until(clock::now()).into(),
+        );
     }
     response
 }
@@ -64,7 +77,9 @@ impl Observation {
             ClusterStatus::Live => stats.stale_ms,
             ClusterStatus::Stale | ClusterStatus::Failed if stats.scan_ms.is_some() => {
                 // ZooKeeper answers during a rescan, but the published tree stays old.
-                stats.stale_ms.map(|stale_ms| stale_ms.max(since.millis_until(clock::now())))
+                stats
+                    .stale_ms
+                    .map(|stale_ms| stale_ms.max(since.millis_until(clock::now())))
             }
             ClusterStatus::Stale
             | ClusterStatus::Failed
@@ -72,25 +87,40 @@ impl Observation {
             | ClusterStatus::Scanning
             | ClusterStatus::ReadOnly => None,
         };
-        Self { status, since, stale_ms, scanned_at: fallback.map(|fallback| fallback.scanned_at) }
+        Self {
+            status,
+            since,
+            stale_ms,
+            scanned_at: fallback.map(|fallback| fallback.scanned_at),
+        }
     }
 }
 
 /// A handler may have read any revision between the two observations, so this describes the worst of them.
 fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshness {
     let status = match (before.status, after.status) {
-        (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => ClusterStatus::Stale,
+        (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => {
+            ClusterStatus::Stale
+        }
         (ClusterStatus::Live, other) | (other, _) => other,
     };
-    let stale_ms = before.stale_ms.filter(|_| after.status != ClusterStatus::ReadOnly);
+    let stale_ms = before
+        .stale_ms
+        .filter(|_| after.status != ClusterStatus::ReadOnly);
     let age_ms = stale_ms.map(|stale_ms| stale_ms + elapsed.as_millis() as u64);
-    Freshness { status: DataStatus::Mirror(status), age_ms }
+    Freshness {
+        status: DataStatus::Mirror(status),
+        age_ms,
+    }
 }
 
 /// In a gap, the data is from the start of the gap.
 fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     let recorded = cluster.gap_at(at).map_or(at, |gap| gap.since);
-    Freshness { status: DataStatus::Past, age_ms: Some(recorded.millis_until(clock::now())) }
+    Freshness {
+        status: DataStatus::Past,
+        age_ms: Some(recorded.millis_until(clock::now())),
+    }
 }
 
 #[cfg(test)]
@@ -110,13 +140,29 @@ mod tests {
         for (before, after, status, age_ms) in [
             ((Live, 1, Some(300)), (Live, 1, Some(5)), Live, Some(320)),
             ((Live, 1, Some(300)), (Live, 2, Some(5)), Stale, Some(320)),
-            ((Live, 1, Some(300)), (Stale, 2, Some(320)), Stale, Some(320)),
-            ((Stale, 1, Some(9_000)), (Live, 2, Some(5)), Stale, Some(9_020)),
+            (
+                (Live, 1, Some(300)),
+                (Stale, 2, Some(320)),
+                Stale,
+                Some(320),
+            ),
+            (
+                (Stale, 1, Some(9_000)),
+                (Live, 2, Some(5)),
+                Stale,
+                Some(9_020),
+            ),
             ((Scanning, 1, None), (Live, 2, Some(5)), Scanning, None),
             ((Live, 1, Some(300)), (ReadOnly, 2, None), ReadOnly, None),
         ] {
             let freshness = present(observe(before), observe(after), Duration::from_millis(20));
-            assert_eq!(freshness, Freshness { status: DataStatus::Mirror(status), age_ms });
+            assert_eq!(
+                freshness,
+                Freshness {
+                    status: DataStatus::Mirror(status),
+                    age_ms
+                }
+            );
         }
     }
 }

@@ -18,16 +18,24 @@ pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
     if app.draining.is_cancelled() {
         return (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned());
     }
-    let clusters = app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
+    let clusters = app
+        .clusters
+        .iter()
+        .map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
     (StatusCode::OK, readiness(clusters))
 }
 
 fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
     let disconnected = clusters.filter(|(_, is_connected)| !is_connected);
-    disconnected.fold("ready\n".to_owned(), |body, (name, _)| format!("{body}not connected: {name}\n"))
+    disconnected.fold("ready\n".to_owned(), |body, (name, _)| {
+        format!("{body}not connected: {name}\n")
+    })
 }
 
-pub(super) async fn current_session(State(app): State<App>, principal: Principal) -> Json<UserBody> {
+pub(super) async fn current_session(
+    State(app): State<App>,
+    principal: Principal,
+) -> Json<UserBody> {
     let frozen = app.authorizer.freeze.frozen();
     let authenticated = principal.authenticated_at;
     Json(UserBody {
@@ -36,11 +44,18 @@ pub(super) async fn current_session(State(app): State<App>, principal: Principal
         role: principal.role,
         subject: principal.subject,
         mode: principal.mode,
-        proved_ms: authenticated.map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
+        proved_ms: authenticated
+            .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
         frozen: frozen.map(|frozen| {
-            let unsaved =
-                if frozen.unsaved { " (not saved to disk, so a restart may lift the freeze)" } else { "" };
-            format!("{} froze all actions: {}{unsaved}", frozen.by, frozen.reason)
+            let unsaved = if frozen.unsaved {
+                " (not saved to disk, so a restart may lift the freeze)"
+            } else {
+                ""
+            };
+            format!(
+                "{} froze all actions: {}{unsaved}",
+                frozen.by, frozen.reason
+            )
         }),
         read_only: app.config.read_only,
         version: VERSION.to_owned(),
@@ -54,7 +69,10 @@ mod tests {
     #[test]
     fn readiness_names_disconnected_clusters() {
         let clusters = [("test", false), ("staging", true), ("prod", false)];
-        assert_eq!(readiness(clusters.into_iter()), "ready\nnot connected: test\nnot connected: prod\n");
+        assert_eq!(
+            readiness(clusters.into_iter()),
+            "ready\nnot connected: test\nnot connected: prod\n"
+        );
         assert_eq!(readiness(std::iter::empty()), "ready\n");
     }
 }

@@ -4,7 +4,9 @@ use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{ContentionBy, ContentionMap, HistoryStep, LockTimeline, RecordedPeriod};
+use zooscope_protocol::history::{
+    ContentionBy, ContentionMap, HistoryStep, LockTimeline, RecordedPeriod,
+};
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
@@ -29,7 +31,9 @@ pub(super) async fn step(
     Query(StepQuery { at, to, path }): Query<StepQuery>,
 ) -> Result<Json<HistoryStep>, Problem> {
     let lock = path.as_deref().map(parse_path).transpose()?;
-    Ok(Json(HistoryStep { at: cluster.nearest_change(at, to, lock).await? }))
+    Ok(Json(HistoryStep {
+        at: cluster.nearest_change(at, to, lock).await?,
+    }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -44,10 +48,19 @@ pub(super) struct TimelineQuery {
 /// The holders and waiters of a lock.
 pub(super) async fn lock(
     cluster: VisibleCluster,
-    Query(TimelineQuery { path, from, to, limit }): Query<TimelineQuery>,
+    Query(TimelineQuery {
+        path,
+        from,
+        to,
+        limit,
+    }): Query<TimelineQuery>,
 ) -> Result<Json<LockTimeline>, Problem> {
     let (path, limit) = (parse_path(&path)?, parse_limit(limit, 1_000)?);
-    Ok(Json(cluster.lock_timeline(&path, time_range(from, to)?, limit).await?))
+    Ok(Json(
+        cluster
+            .lock_timeline(&path, time_range(from, to)?, limit)
+            .await?,
+    ))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -63,20 +76,42 @@ pub(super) struct ContentionParameters {
 /// How long clients were blocked.
 pub(super) async fn contention(
     cluster: VisibleCluster,
-    Query(ContentionParameters { from, to, by, limit }): Query<ContentionParameters>,
+    Query(ContentionParameters {
+        from,
+        to,
+        by,
+        limit,
+    }): Query<ContentionParameters>,
 ) -> Result<Json<ContentionMap>, Problem> {
     let limit = parse_limit(limit, 50)?;
     let (from, to) = time_range(from, to)?;
-    let map =
-        tokio::task::spawn_blocking(move || cluster.contention(&ContentionQuery { from, to, by, limit }));
-    let failed = |error: &dyn std::error::Error| Problem::log("cannot read the contention map", error);
-    map.await.map_err(|error| failed(&error))?.map(Json).map_err(|error| failed(&error))
+    let map = tokio::task::spawn_blocking(move || {
+        cluster.contention(&ContentionQuery {
+            from,
+            to,
+            by,
+            limit,
+        })
+    });
+    let failed =
+        |error: &dyn std::error::Error| Problem::log("cannot read the contention map", error);
+    map.await
+        .map_err(|error| failed(&error))?
+        .map(Json)
+        .map_err(|error| failed(&error))
 }
 
 /// By default, the last hour.
-fn time_range(from: Option<Timestamp>, to: Option<Timestamp>) -> Result<(Timestamp, Timestamp), Problem> {
+fn time_range(
+    from: Option<Timestamp>,
+    to: Option<Timestamp>,
+) -> Result<(Timestamp, Timestamp), Problem> {
     const HOUR_MS: i64 = 60 * 60 * 1_000;
     let to = to.unwrap_or_else(clock::now);
     let from = from.unwrap_or(Timestamp(to.0.saturating_sub(HOUR_MS)));
-    if from < to { Ok((from, to)) } else { Err(Problem::bad_request("`from` must be earlier than `to`")) }
+    if from < to {
+        Ok((from, to))
+    } else {
+        Err(Problem::bad_request("`from` must be earlier than `to`"))
+    }
 }

@@ -51,17 +51,26 @@ pub(super) async fn list(
     let within = query.path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(query.limit, 100)?;
     let mut records = context.visible().incidents();
-    let open = records.iter().filter(|record| record.until.is_none()).count();
+    let open = records
+        .iter()
+        .filter(|record| record.until.is_none())
+        .count();
     records.retain(|record| {
         query.open.is_none_or(|open| record.until.is_none() == open)
             && query.before.is_none_or(|before| record.id < before)
-            && within.as_ref().is_none_or(|within| paths(record).any(|path| path.is_within(within)))
+            && within
+                .as_ref()
+                .is_none_or(|within| paths(record).any(|path| path.is_within(within)))
     });
     let has_more = records.len() > limit;
     records.truncate(limit);
     let next = records.last().filter(|_| has_more).map(|record| record.id);
     let items = with_actions(&context, records).await;
-    Ok(Json(IncidentPage { open: u32::try_from(open).unwrap_or(u32::MAX), items, next }))
+    Ok(Json(IncidentPage {
+        open: u32::try_from(open).unwrap_or(u32::MAX),
+        items,
+        next,
+    }))
 }
 
 /// One incident, also as Markdown.
@@ -73,7 +82,11 @@ pub(super) async fn get(
     let incident = incident(&context, &id).await?;
     if accepts(&headers, "text/markdown") {
         let content_type = [(header::CONTENT_TYPE, "text/markdown; charset=utf-8")];
-        return Ok((content_type, markdown(context.name(), &incident, clock::now())).into_response());
+        return Ok((
+            content_type,
+            markdown(context.name(), &incident, clock::now()),
+        )
+            .into_response());
     }
     Ok(Json(incident).into_response())
 }
@@ -86,10 +99,20 @@ pub(super) async fn mute(
 ) -> Result<Json<Incident>, Problem> {
     let (app, principal, cluster) = (&context.app, &context.principal, context.name());
     let record = find(&context, &id);
-    let path = record.as_ref().and_then(|record| record.finding.about.path());
-    let allowed = app.authorizer.check_at(principal, Permission::Mute, path, cluster);
-    app.audit.record_if_denied(principal, "mute", Some(cluster), path, allowed).await?;
-    let IncidentRecord { id: number, finding, .. } = record.as_ref().ok_or_else(unknown_incident)?;
+    let path = record
+        .as_ref()
+        .and_then(|record| record.finding.about.path());
+    let allowed = app
+        .authorizer
+        .check_at(principal, Permission::Mute, path, cluster);
+    app.audit
+        .record_if_denied(principal, "mute", Some(cluster), path, allowed)
+        .await?;
+    let IncidentRecord {
+        id: number,
+        finding,
+        ..
+    } = record.as_ref().ok_or_else(unknown_incident)?;
     if minutes > MAX_MUTE_MINUTES {
         let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
         return Err(Problem::bad_request(detail));
@@ -100,28 +123,45 @@ pub(super) async fn mute(
         Some(until) => format!("mute {subject} until {until:#}"),
         None => format!("end the mute of {subject}"),
     };
-    app.audit.record_cluster_event(principal, "mute", cluster, path, detail).await?;
+    app.audit
+        .record_cluster_event(principal, "mute", cluster, path, detail)
+        .await?;
     context.cluster.mute_incident(*number, until);
     Ok(Json(incident(&context, &id).await?))
 }
 
 fn unknown_incident() -> Problem {
-    Problem::new(RefusalCode::NotFound, "there is no incident with this number; old ones are deleted")
+    Problem::new(
+        RefusalCode::NotFound,
+        "there is no incident with this number; old ones are deleted",
+    )
 }
 
 fn find(context: &ClusterContext, id: &str) -> Option<IncidentRecord> {
     let id: u64 = id.parse().ok()?;
-    context.visible().incidents().into_iter().find(|record| record.id == id)
+    context
+        .visible()
+        .incidents()
+        .into_iter()
+        .find(|record| record.id == id)
 }
 
 async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, Problem> {
     let record = find(context, id).ok_or_else(unknown_incident)?;
-    with_actions(context, vec![record]).await.pop().ok_or_else(unknown_incident)
+    with_actions(context, vec![record])
+        .await
+        .pop()
+        .ok_or_else(unknown_incident)
 }
 
 /// The znodes that an incident is about.
 fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
-    record.finding.about.path().into_iter().chain(&record.finding.members)
+    record
+        .finding
+        .about
+        .path()
+        .into_iter()
+        .chain(&record.finding.members)
 }
 
 /// Adds the actions at the znodes of each incident while it was open.
@@ -131,29 +171,73 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
     }
     let cluster = Some(context.name().to_owned());
     let from = records.iter().map(|record| record.since).min();
-    let to = records.iter().map(last_action_at).max().map(|last| Timestamp(last.0.saturating_add(1)));
-    let filter = Filter { cluster, from, to, newest: true, ..Filter::default() };
-    let entries = context.app.audit.page(filter, MAX_ACTIONS).await.map(|page| page.items);
+    let to = records
+        .iter()
+        .map(last_action_at)
+        .max()
+        .map(|last| Timestamp(last.0.saturating_add(1)));
+    let filter = Filter {
+        cluster,
+        from,
+        to,
+        newest: true,
+        ..Filter::default()
+    };
+    let entries = context
+        .app
+        .audit
+        .page(filter, MAX_ACTIONS)
+        .await
+        .map(|page| page.items);
     let entries = entries.unwrap_or_else(|error| {
-        tracing::error!(error = error_chain(&error), "cannot read the actions of incidents");
+        tracing::error!(
+            error = error_chain(&error),
+            "cannot read the actions of incidents"
+        );
         Vec::new()
     });
-    let visibility = context.app.authorizer.visibility(&context.principal, context.name());
+    let visibility = context
+        .app
+        .authorizer
+        .visibility(&context.principal, context.name());
     let is_action =
         |entry: &&AuditEntry| entry.kind != "export" && entry.outcome.as_deref() != Some("denied");
-    let mut actions: Vec<Event> = entries.iter().rev().filter(is_action).map(to_event).collect();
-    actions.retain(|action| action.path.as_ref().is_none_or(|path| visibility.can_see(path)));
-    records.into_iter().map(|record| to_incident(record, &actions)).collect()
+    let mut actions: Vec<Event> = entries
+        .iter()
+        .rev()
+        .filter(is_action)
+        .map(to_event)
+        .collect();
+    actions.retain(|action| {
+        action
+            .path
+            .as_ref()
+            .is_none_or(|path| visibility.can_see(path))
+    });
+    records
+        .into_iter()
+        .map(|record| to_incident(record, &actions))
+        .collect()
 }
 
 /// The latest time at which an action can belong to an incident.
 fn last_action_at(record: &IncidentRecord) -> Timestamp {
-    Timestamp(record.until.map_or(i64::MAX, |until| until.0 + ACTION_DELAY_MS))
+    Timestamp(
+        record
+            .until
+            .map_or(i64::MAX, |until| until.0 + ACTION_DELAY_MS),
+    )
 }
 
 fn to_event(entry: &AuditEntry) -> Event {
-    let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
-    let note = Some(describe_action(entry, entry.outcome.as_deref().unwrap_or("running")));
+    let path = entry
+        .path
+        .as_deref()
+        .and_then(|path| ZnodePath::parse(path).ok());
+    let note = Some(describe_action(
+        entry,
+        entry.outcome.as_deref().unwrap_or("running"),
+    ));
     Event {
         seq: entry.seq,
         at: entry.at,
@@ -169,17 +253,53 @@ fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
     // The eviction of a session has no path.
     let is_related = |action: &&Event| {
         (record.since..=last_action_at(&record)).contains(&action.at)
-            && action.path.as_ref().is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
+            && action
+                .path
+                .as_ref()
+                .is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
     };
     let actions = actions.iter().filter(is_related).cloned().collect();
-    let IncidentRecord { id, finding, since, until, sessions, muted_until, .. } = record;
-    let Finding { code, severity, about, sentence, .. } = finding;
-    Incident { id, code, severity, about, sentence, since, until, sessions, actions, muted_until }
+    let IncidentRecord {
+        id,
+        finding,
+        since,
+        until,
+        sessions,
+        muted_until,
+        ..
+    } = record;
+    let Finding {
+        code,
+        severity,
+        about,
+        sentence,
+        ..
+    } = finding;
+    Incident {
+        id,
+        code,
+        severity,
+        about,
+        sentence,
+        since,
+        until,
+        sessions,
+        actions,
+        muted_until,
+    }
 }
 
 /// A report for a post-mortem.
 fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
-    let Incident { id, code, severity, about, since, until, .. } = incident;
+    let Incident {
+        id,
+        code,
+        severity,
+        about,
+        since,
+        until,
+        ..
+    } = incident;
     let duration = Duration::from_secs(since.millis_until(until.unwrap_or(now)) / 1_000);
     let end = until.map_or_else(|| "still open".to_owned(), |until| format!("{until:#}"));
     let title = escape_markdown(&format!("{}, {about}", code.replace('_', " ")));
@@ -190,7 +310,11 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
         humantime::format_duration(duration),
     );
     if !incident.sessions.is_empty() {
-        let sessions: Vec<String> = incident.sessions.iter().map(|session| format!("`{session}`")).collect();
+        let sessions: Vec<String> = incident
+            .sessions
+            .iter()
+            .map(|session| format!("`{session}`"))
+            .collect();
         text += &format!("- Affected sessions: {}\n", sessions.join(", "));
     }
     text.push_str("\n## Actions\n\n");
@@ -198,8 +322,14 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
         text.push_str("None with this console.\n");
     }
     for Event { at, path, note, .. } in &incident.actions {
-        let location = path.as_ref().map(|path| format!(" ({path})")).unwrap_or_default();
-        let note = escape_markdown(&format!("{}{location}", note.as_deref().unwrap_or_default()));
+        let location = path
+            .as_ref()
+            .map(|path| format!(" ({path})"))
+            .unwrap_or_default();
+        let note = escape_markdown(&format!(
+            "{}{location}",
+            note.as_deref().unwrap_or_default()
+        ));
         text += &format!("- {at:#}: {note}\n");
     }
     text
@@ -227,18 +357,31 @@ mod tests {
     use super::*;
 
     fn entry(at: i64, path: Option<&str>, kind: &str) -> Event {
-        let author = crate::audit::Author::unauthenticated("ann", std::net::IpAddr::from([127, 0, 0, 1]));
+        let author =
+            crate::audit::Author::unauthenticated("ann", std::net::IpAddr::from([127, 0, 0, 1]));
         let entry = crate::audit::new_action(author, "id", kind);
         let outcome = Some("done".to_owned());
         let reason = Some("it *hung*".to_owned());
-        to_event(&AuditEntry { at: Timestamp(at), path: path.map(str::to_owned), outcome, reason, ..entry })
+        to_event(&AuditEntry {
+            at: Timestamp(at),
+            path: path.map(str::to_owned),
+            outcome,
+            reason,
+            ..entry
+        })
     }
 
     #[test]
     fn report_lists_actions_at_the_lock() {
         let lock = FindingSubject::Lock(ZnodePath::parse("/locks/pay").unwrap());
         let sentence = "<b>x</b> has been waiting.".to_owned();
-        let finding = Finding::new("waiting_long", Severity::Critical, lock, sentence, Vec::new());
+        let finding = Finding::new(
+            "waiting_long",
+            Severity::Critical,
+            lock,
+            sentence,
+            Vec::new(),
+        );
         let record = IncidentRecord {
             id: 7,
             finding,

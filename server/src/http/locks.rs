@@ -41,7 +41,9 @@ pub(super) async fn list(
     let positions = revision.lock_positions(&query.q, query.sort);
     let (page, next) = page(&positions, query.after.as_deref(), limit)?;
     let now = query.at.unwrap_or_else(clock::now);
-    let locks = page.iter().filter_map(|(_, path)| revision.lock(path, LISTED_MEMBERS));
+    let locks = page
+        .iter()
+        .filter_map(|(_, path)| revision.lock(path, LISTED_MEMBERS));
     Ok(Json(Page {
         revision: revision.id(),
         total: positions.len() as u64,
@@ -64,18 +66,28 @@ pub(super) fn page<'a>(
         Some(cursor) => {
             let (key, path) = cursor.split_at(cursor.find('/').unwrap_or(0));
             let path = parse_path(path)?;
-            let key: Vec<i64> = key.split(',').filter_map(|number| number.parse().ok()).collect();
-            let current_key =
-                || positions.iter().find(|(_, listed)| *listed == path).map_or([0; 3], |(key, _)| *key);
+            let key: Vec<i64> = key
+                .split(',')
+                .filter_map(|number| number.parse().ok())
+                .collect();
+            let current_key = || {
+                positions
+                    .iter()
+                    .find(|(_, listed)| *listed == path)
+                    .map_or([0; 3], |(key, _)| *key)
+            };
             let last = (key.try_into().unwrap_or_else(|_| current_key()), path);
             positions.partition_point(|position| *position <= last)
         }
     };
     let end = positions.len().min(start + limit);
-    let next = positions[start..end].last().filter(|_| end < positions.len()).map(|(key, path)| match key {
-        [0, 0, 0] => path.to_string(),
-        [first, second, third] => format!("{first},{second},{third}{path}"),
-    });
+    let next = positions[start..end]
+        .last()
+        .filter(|_| end < positions.len())
+        .map(|(key, path)| match key {
+            [0, 0, 0] => path.to_string(),
+            [first, second, third] => format!("{first},{second},{third}{path}"),
+        });
     Ok((&positions[start..end], next))
 }
 
@@ -94,8 +106,14 @@ pub(super) async fn get(
     let path = parse_path(&path)?;
     let no_lock = || Problem::new(RefusalCode::NoLock, cluster.explain_missing("lock", &path));
     // Don't query watches unless the path is a lock.
-    cluster.revision_at(at).await?.lock(&path, 0).ok_or_else(no_lock)?;
-    let revision = cluster.revision_for(&View::Lock { path: path.clone() }, at).await?;
+    cluster
+        .revision_at(at)
+        .await?
+        .lock(&path, 0)
+        .ok_or_else(no_lock)?;
+    let revision = cluster
+        .revision_for(&View::Lock { path: path.clone() }, at)
+        .await?;
     let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
     let (remedies, cures) = revision.remedies(&path);
     Ok(Json(LockBody {
@@ -123,16 +141,33 @@ mod tests {
     fn page_continues_after_a_deleted_row() {
         let position = |key, path| ([key, 0, 0], ZnodePath::parse(path).unwrap());
         for rows in [
-            [position(-9, "/c"), position(-5, "/a"), position(-5, "/d"), position(7, "/b")],
-            [position(0, "/a"), position(0, "/b"), position(0, "/c"), position(0, "/d")],
+            [
+                position(-9, "/c"),
+                position(-5, "/a"),
+                position(-5, "/d"),
+                position(7, "/b"),
+            ],
+            [
+                position(0, "/a"),
+                position(0, "/b"),
+                position(0, "/c"),
+                position(0, "/d"),
+            ],
         ] {
             let (first, next) = page(&rows, None, 2).unwrap();
             assert_eq!(first, &rows[..2]);
             assert_eq!(page(&rows, next.as_deref(), 2).unwrap(), (&rows[2..], None));
             let without = [rows[0].clone(), rows[2].clone(), rows[3].clone()];
-            assert_eq!(page(&without, next.as_deref(), 2).unwrap(), (&rows[2..], None));
+            assert_eq!(
+                page(&without, next.as_deref(), 2).unwrap(),
+                (&rows[2..], None)
+            );
             let path = rows[1].1.as_str();
-            assert_eq!(page(&rows, Some(path), 2).unwrap().0, &rows[2..], "a path is a cursor, too");
+            assert_eq!(
+                page(&rows, Some(path), 2).unwrap().0,
+                &rows[2..],
+                "a path is a cursor, too"
+            );
         }
         assert!(page(&[], Some("nowhere"), 2).is_err());
     }

@@ -27,7 +27,10 @@ const OIDC_START: &str = "/oidc/start";
 /// How users sign in here. The answer is public, so it names no versions or accounts.
 pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
     let mode = app.authenticator.mode;
-    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| with_base_path(&app, OIDC_START)) })
+    Json(LoginMethod {
+        mode,
+        start: (mode == AuthMode::Oidc).then(|| with_base_path(&app, OIDC_START)),
+    })
 }
 
 /// Signs in with a password.
@@ -37,7 +40,11 @@ pub(super) async fn sign_in(
     headers: HeaderMap,
     Body(LoginRequest { user, password }): Body<LoginRequest>,
 ) -> Result<Response, Problem> {
-    match app.authenticator.sign_in(&user, Zeroizing::new(password), address).await {
+    match app
+        .authenticator
+        .sign_in(&user, Zeroizing::new(password), address)
+        .await
+    {
         Ok(principal) => {
             record_login(&app, &principal).await;
             start_session(&app, &headers, principal).await
@@ -46,7 +53,9 @@ pub(super) async fn sign_in(
             tracing::warn!(%address, code = ?refusal.code, "login failed");
             // Don't log the name: users sometimes type their password there.
             let author = Author::unauthenticated("unknown", address);
-            app.audit.record_denial(author, "login", None, None, refusal.detail.clone()).await;
+            app.audit
+                .record_denial(author, "login", None, None, refusal.detail.clone())
+                .await;
             Err(refusal.into())
         }
     }
@@ -55,10 +64,20 @@ pub(super) async fn sign_in(
 /// A login succeeds even if the audit log cannot be written. The server's log reports that.
 async fn record_login(app: &App, principal: &Principal) {
     tracing::info!(subject = principal.subject, address = %principal.address, "user signed in");
-    app.audit.record_event(principal, "login", format!("signed in ({})", principal.mode)).await;
+    app.audit
+        .record_event(
+            principal,
+            "login",
+            format!("signed in ({})", principal.mode),
+        )
+        .await;
 }
 
-async fn start_session(app: &App, headers: &HeaderMap, principal: Principal) -> Result<Response, Problem> {
+async fn start_session(
+    app: &App,
+    headers: &HeaderMap,
+    principal: Principal,
+) -> Result<Response, Problem> {
     let (cookie, principal) = create_session(app, headers, principal).ok_or_else(|| {
         Problem::new(
             RefusalCode::BadLogin,
@@ -71,19 +90,34 @@ async fn start_session(app: &App, headers: &HeaderMap, principal: Principal) -> 
 
 /// Replaces the browser's session with a new one. Returns its cookie and its principal, or `None` if the configuration was reloaded in the
 /// meantime.
-fn create_session(app: &App, headers: &HeaderMap, principal: Principal) -> Option<(HeaderValue, Principal)> {
+fn create_session(
+    app: &App,
+    headers: &HeaderMap,
+    principal: Principal,
+) -> Option<(HeaderValue, Principal)> {
     let (name, address) = (&app.authenticator.cookies.session_name(), principal.address);
     let sessions = &app.authenticator.sessions;
-    let previous = authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
-    let agent = headers.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
+    let previous =
+        authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
+    let agent = headers
+        .get(header::USER_AGENT)
+        .and_then(|agent| agent.to_str().ok())
+        .unwrap_or_default();
     let id = app.authenticator.start_session(principal, agent)?;
     let principal = sessions.find(&id, address)?;
     if let Some(key) = previous.and_then(|previous| previous.session) {
         sessions.end(&key);
     }
     // The link with the key may be opened from another site, such as a log viewer.
-    let same_site = if principal.mode == AuthMode::Key { "Lax" } else { "Strict" };
-    Some((app.authenticator.cookies.set_session(&id, same_site, None), principal))
+    let same_site = if principal.mode == AuthMode::Key {
+        "Lax"
+    } else {
+        "Strict"
+    };
+    Some((
+        app.authenticator.cookies.set_session(&id, same_site, None),
+        principal,
+    ))
 }
 
 /// Exchanges a one-time key for a session. `None` if the key is not valid.
@@ -96,7 +130,13 @@ pub(super) async fn sign_in_with_key(
     let principal = app.authenticator.redeem_key(key, address)?;
     record_login(app, &principal).await;
     let (cookie, _) = create_session(app, headers, principal)?;
-    Some(([(header::SET_COOKIE, cookie)], Redirect::to(&with_base_path(app, "/"))).into_response())
+    Some(
+        (
+            [(header::SET_COOKIE, cookie)],
+            Redirect::to(&with_base_path(app, "/")),
+        )
+            .into_response(),
+    )
 }
 
 fn with_base_path(app: &App, path: &str) -> String {
@@ -108,10 +148,19 @@ pub(super) async fn sign_out(
     State(app): State<App>,
     Extension(identity): Extension<RequestIdentity>,
 ) -> Response {
-    if let Ok(principal @ Principal { session: Some(key), subject, .. }) = &identity.principal {
+    if let Ok(
+        principal @ Principal {
+            session: Some(key),
+            subject,
+            ..
+        },
+    ) = &identity.principal
+    {
         app.authenticator.sessions.end(key);
         tracing::info!(subject, "user signed out");
-        app.audit.record_event(principal, "login", "signed out".to_owned()).await;
+        app.audit
+            .record_event(principal, "login", "signed out".to_owned())
+            .await;
     }
     let expired = app.authenticator.cookies.set_session("", "Strict", Some(0));
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, expired)]).into_response()
@@ -131,13 +180,21 @@ pub(super) async fn step_up(
         };
         return Err(Problem::bad_request(detail));
     }
-    match app.authenticator.sign_in(&principal.name, Zeroizing::new(password), principal.address).await {
+    match app
+        .authenticator
+        .sign_in(&principal.name, Zeroizing::new(password), principal.address)
+        .await
+    {
         Ok(authenticated) => {
-            app.audit.record_event(&principal, "login", "authenticated again".to_owned()).await;
+            app.audit
+                .record_event(&principal, "login", "authenticated again".to_owned())
+                .await;
             start_session(&app, &headers, authenticated).await
         }
         Err(refusal) => {
-            app.audit.record_denial(&principal, "login", None, None, refusal.detail.clone()).await;
+            app.audit
+                .record_denial(&principal, "login", None, None, refusal.detail.clone())
+                .await;
             Err(refusal.into())
         }
     }
@@ -163,7 +220,10 @@ pub(super) async fn oidc_start(
     Query(StartQuery { back, again }): Query<StartQuery>,
 ) -> Result<Response, Problem> {
     let provider = oidc_provider(&app)?;
-    let Ok(step_up_subject) = again.then(|| principal.map(|principal| principal.subject)).transpose() else {
+    let Ok(step_up_subject) = again
+        .then(|| principal.map(|principal| principal.subject))
+        .transpose()
+    else {
         return Ok(redirect_to_login(&app, SignInError::Ended));
     };
     let back = back.unwrap_or_else(|| with_base_path(&app, "/"));
@@ -171,13 +231,15 @@ pub(super) async fn oidc_start(
         let detail = "`back` must be a page of this console, for example /c/prod/locks";
         return Err(Problem::bad_request(detail));
     }
-    Ok(match provider.start_login(back, step_up_subject, address).await {
-        Ok(start) => {
-            let cookie = app.authenticator.cookies.set_oidc(&start.cookie, 600);
-            ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
-        }
-        Err(error) => reject_login(&app, address, &error).await,
-    })
+    Ok(
+        match provider.start_login(back, step_up_subject, address).await {
+            Ok(start) => {
+                let cookie = app.authenticator.cookies.set_oidc(&start.cookie, 600);
+                ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
+            }
+            Err(error) => reject_login(&app, address, &error).await,
+        },
+    )
 }
 
 /// The provider sends the browser back here.
@@ -217,18 +279,27 @@ pub(super) async fn oidc_backchannel(
     let Ok(Form(LogoutForm { logout_token })) = form else {
         return Err(Problem::bad_request("send a form with `logout_token`"));
     };
-    let subject = provider.verify_logout_token(&logout_token).await.map_err(|error| {
-        tracing::warn!(%address, error = %error_chain(&error), "logout token rejected");
-        match error {
-            Error::Busy => Problem::new(RefusalCode::Busy, "too many logout requests; try again in a moment"),
-            Error::Provider(_) => Problem::new(
-                RefusalCode::Unreachable,
-                "cannot fetch the provider's keys; see the server's log",
-            ),
-            _ => Problem::bad_request("the logout token is not valid"),
-        }
-    })?;
-    let ended = app.authenticator.sessions.end_where(|principal| principal.subject == subject);
+    let subject = provider
+        .verify_logout_token(&logout_token)
+        .await
+        .map_err(|error| {
+            tracing::warn!(%address, error = %error_chain(&error), "logout token rejected");
+            match error {
+                Error::Busy => Problem::new(
+                    RefusalCode::Busy,
+                    "too many logout requests; try again in a moment",
+                ),
+                Error::Provider(_) => Problem::new(
+                    RefusalCode::Unreachable,
+                    "cannot fetch the provider's keys; see the server's log",
+                ),
+                _ => Problem::bad_request("the logout token is not valid"),
+            }
+        })?;
+    let ended = app
+        .authenticator
+        .sessions
+        .end_where(|principal| principal.subject == subject);
     tracing::info!(subject, ended, "the OpenID provider signed a user out");
     if ended > 0 {
         let detail = format!("the provider signed {subject} out of {ended} sessions");
@@ -243,14 +314,18 @@ fn is_local_path(back: &str) -> bool {
     back.starts_with('/')
         && !back.starts_with("//")
         && back.len() <= 1_000
-        && back.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+        && back
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 
 /// The reason is in the logs. The login page only says what the user can do.
 async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
-    app.audit.record_denial(author, "login", None, None, error.to_string()).await;
+    app.audit
+        .record_denial(author, "login", None, None, error.to_string())
+        .await;
     let shown = match error {
         Error::Provider(_) => SignInError::Unreachable,
         Error::Busy => SignInError::Busy,
@@ -262,11 +337,18 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
 }
 
 fn redirect_to_login(app: &App, error: SignInError) -> Response {
-    Redirect::to(&with_base_path(app, &format!("/login?why={}", error.name()))).into_response()
+    Redirect::to(&with_base_path(
+        app,
+        &format!("/login?why={}", error.name()),
+    ))
+    .into_response()
 }
 
 /// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.
-pub(super) async fn sessions(State(app): State<App>, principal: Principal) -> Json<Vec<SignInSession>> {
+pub(super) async fn sessions(
+    State(app): State<App>,
+    principal: Principal,
+) -> Json<Vec<SignInSession>> {
     Json(app.authenticator.sessions.list_for(&principal))
 }
 
@@ -297,10 +379,19 @@ async fn end_own_sessions(
     principal: &Principal,
     matches: impl Fn(&SessionKey, &str) -> bool,
 ) -> usize {
-    let ended = app.authenticator.sessions.end_for(&principal.subject, matches);
+    let ended = app
+        .authenticator
+        .sessions
+        .end_for(&principal.subject, matches);
     if ended > 0 {
         tracing::info!(subject = principal.subject, address = %principal.address, ended, "user ended own sessions");
-        app.audit.record_event(principal, "sign_out", format!("ended {ended} of their own sessions")).await;
+        app.audit
+            .record_event(
+                principal,
+                "sign_out",
+                format!("ended {ended} of their own sessions"),
+            )
+            .await;
     }
     ended
 }

@@ -43,11 +43,18 @@ pub(super) async fn metrics(
     principal: Principal,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let text = render(&app, &principal).map_err(|error| Problem::log("cannot render the metrics", &error))?;
+    let text = render(&app, &principal)
+        .map_err(|error| Problem::log("cannot render the metrics", &error))?;
     let (content_type, text) = if accepts(&headers, "application/openmetrics-text") {
-        ("application/openmetrics-text; version=1.0.0; charset=utf-8", text)
+        (
+            "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            text,
+        )
     } else {
-        ("text/plain; version=0.0.4; charset=utf-8", to_prometheus_format(&text))
+        (
+            "text/plain; version=0.0.4; charset=utf-8",
+            to_prometheus_format(&text),
+        )
     };
     Ok(([(header::CONTENT_TYPE, content_type)], text).into_response())
 }
@@ -58,21 +65,56 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     register_process(&mut all);
     let registry = all.sub_registry_with_prefix("zooscope");
     let metrics = &app.metrics;
-    registry.register("stream_clients", "Browsers connected to the stream", metrics.stream_clients.clone());
+    registry.register(
+        "stream_clients",
+        "Browsers connected to the stream",
+        metrics.stream_clients.clone(),
+    );
     registry.register("actions", "Executed actions", metrics.actions.clone());
     for (name, help, counter) in [
-        ("stream_frames", "Frames sent to browsers", &metrics.stream_frames),
-        ("stream_stalled", "Browsers disconnected because they did not read", &metrics.stream_stalled),
-        ("alerts_delivered", "Delivered alerts", &metrics.alerts_delivered),
-        ("alerts_failed", "Failed attempts to deliver an alert", &metrics.alerts_failed),
-        ("audit_write_failures", "Failed writes to the audit log", app.audit.write_failures()),
-        ("roster_requests", "Queries for session details", &metrics.session_queries),
-        ("roster_failures", "Failed queries for session details", &metrics.session_query_failures),
+        (
+            "stream_frames",
+            "Frames sent to browsers",
+            &metrics.stream_frames,
+        ),
+        (
+            "stream_stalled",
+            "Browsers disconnected because they did not read",
+            &metrics.stream_stalled,
+        ),
+        (
+            "alerts_delivered",
+            "Delivered alerts",
+            &metrics.alerts_delivered,
+        ),
+        (
+            "alerts_failed",
+            "Failed attempts to deliver an alert",
+            &metrics.alerts_failed,
+        ),
+        (
+            "audit_write_failures",
+            "Failed writes to the audit log",
+            app.audit.write_failures(),
+        ),
+        (
+            "roster_requests",
+            "Queries for session details",
+            &metrics.session_queries,
+        ),
+        (
+            "roster_failures",
+            "Failed queries for session details",
+            &metrics.session_query_failures,
+        ),
     ] {
         registry.register(name, help, counter.clone());
     }
     let mut gauges = Gauges::default();
-    let build = vec![("version", VERSION.to_owned()), ("commit", COMMIT.to_owned())];
+    let build = vec![
+        ("version", VERSION.to_owned()),
+        ("commit", COMMIT.to_owned()),
+    ];
     gauges.add("build_info", "The version of the console", build, 1.0);
     for cluster in app.visible_clusters(principal) {
         add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
@@ -90,16 +132,36 @@ fn register_process(registry: &mut Registry) -> Option<()> {
     let read = |file: &str| std::fs::read_to_string(file).ok();
     let (stat, status) = (read("/proc/self/stat")?, read("/proc/self/status")?);
     // The numbers are those of proc(5). The second field may contain spaces.
-    let field =
-        |number: usize| stat.rsplit_once(')')?.1.split_whitespace().nth(number - 3)?.parse::<f64>().ok();
-    let after =
-        |text: &str, key: &str| text.split_once(key)?.1.split_whitespace().next()?.parse::<f64>().ok();
+    let field = |number: usize| {
+        stat.rsplit_once(')')?
+            .1
+            .split_whitespace()
+            .nth(number - 3)?
+            .parse::<f64>()
+            .ok()
+    };
+    let after = |text: &str, key: &str| {
+        text.split_once(key)?
+            .1
+            .split_whitespace()
+            .next()?
+            .parse::<f64>()
+            .ok()
+    };
     let cpu = ConstCounter::new((field(14)? + field(15)?) / TICKS_PER_SECOND);
     registry.register("process_cpu_seconds", "User and system time", cpu);
     let start = after(&read("/proc/stat")?, "btime")? + field(22)? / TICKS_PER_SECOND;
     for (name, help, value) in [
-        ("process_resident_memory_bytes", "Resident memory", after(&status, "VmRSS:")? * 1_024.0),
-        ("process_start_time_seconds", "When the process started, in Unix time", start),
+        (
+            "process_resident_memory_bytes",
+            "Resident memory",
+            after(&status, "VmRSS:")? * 1_024.0,
+        ),
+        (
+            "process_start_time_seconds",
+            "When the process started, in Unix time",
+            start,
+        ),
         ("process_threads", "Threads", field(20)?),
     ] {
         registry.register(name, help, ConstGauge::new(value));
@@ -109,11 +171,19 @@ fn register_process(registry: &mut Registry) -> Option<()> {
 
 /// Converts the text to the older format of Prometheus, in which the name of a counter ends in `_total` everywhere.
 fn to_prometheus_format(text: &str) -> String {
-    let counter = |line: &str| Some(line.strip_prefix("# TYPE ")?.strip_suffix(" counter")?.to_owned());
+    let counter = |line: &str| {
+        Some(
+            line.strip_prefix("# TYPE ")?
+                .strip_suffix(" counter")?
+                .to_owned(),
+        )
+    };
     let counters: BTreeSet<String> = text.lines().filter_map(counter).collect();
     let convert = |line: &str| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
         ["#", "UNIT" | "EOF", ..] => String::new(),
-        ["#", keyword, name, rest] if counters.contains(name) => format!("# {keyword} {name}_total {rest}\n"),
+        ["#", keyword, name, rest] if counters.contains(name) => {
+            format!("# {keyword} {name}_total {rest}\n")
+        }
         _ => format!("{line}\n"),
     };
     text.lines().map(convert).collect()
@@ -131,7 +201,10 @@ struct GaugeFamily {
 
 impl Gauges {
     fn add(&mut self, name: &'static str, help: &'static str, labels: Labels, value: f64) {
-        let family = self.0.entry(name).or_insert(GaugeFamily { help, samples: Vec::new() });
+        let family = self.0.entry(name).or_insert(GaugeFamily {
+            help,
+            samples: Vec::new(),
+        });
         family.samples.push((labels, value));
     }
 }
@@ -152,47 +225,113 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     let (stats, revision, now) = (cluster.stats(), cluster.revision(), clock::now());
     let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
         let cluster = ("cluster", revision.info().name.as_str());
-        let labels = std::iter::once(&cluster).chain(labels).map(|(key, value)| (*key, (*value).to_owned()));
+        let labels = std::iter::once(&cluster)
+            .chain(labels)
+            .map(|(key, value)| (*key, (*value).to_owned()));
         gauges.add(name, help, labels.collect(), value);
     };
     let seconds = |millis: u64| millis as f64 / 1_000.0;
     let age = |since: Timestamp| seconds(since.millis_until(now));
     add("znodes", "Znodes in the mirror", &[], stats.znodes as f64);
-    add("live", "Whether the mirror follows every change", &[], f64::from(u8::from(stats.is_live)));
-    add("revision", "The newest revision of the mirror", &[], stats.revision.0 as f64);
+    add(
+        "live",
+        "Whether the mirror follows every change",
+        &[],
+        f64::from(u8::from(stats.is_live)),
+    );
+    add(
+        "revision",
+        "The newest revision of the mirror",
+        &[],
+        stats.revision.0 as f64,
+    );
     if let Some(millis) = stats.stale_ms {
-        add("stale_seconds", "How long ago ZooKeeper last answered", &[], seconds(millis));
+        add(
+            "stale_seconds",
+            "How long ago ZooKeeper last answered",
+            &[],
+            seconds(millis),
+        );
     }
     if let Some(millis) = stats.scan_ms {
-        add("scan_seconds", "How long the last read of the whole tree took", &[], seconds(millis));
+        add(
+            "scan_seconds",
+            "How long the last read of the whole tree took",
+            &[],
+            seconds(millis),
+        );
     }
 
     let statistics = revision.statistics();
     for ((kind, state), count) in &statistics.locks {
         let kind = json_name(kind);
         let labels = [("kind", kind.as_str()), ("state", *state)];
-        add("locks", "Locks that are contended, held or free", &labels, f64::from(*count));
+        add(
+            "locks",
+            "Locks that are contended, held or free",
+            &labels,
+            f64::from(*count),
+        );
     }
-    add("waiters", "Clients that wait for a lock", &[], f64::from(statistics.waiters));
+    add(
+        "waiters",
+        "Clients that wait for a lock",
+        &[],
+        f64::from(statistics.waiters),
+    );
     let longest = statistics.waiting_since.map_or(0.0, age);
-    add("lock_longest_wait_seconds", "The longest current wait for a lock", &[], longest);
+    add(
+        "lock_longest_wait_seconds",
+        "The longest current wait for a lock",
+        &[],
+        longest,
+    );
     add("queues", "Queues", &[], f64::from(statistics.queues));
-    add("queue_items", "Items in all queues", &[], statistics.items as f64);
-    let deadlocks = revision.deadlocks().iter().filter(|deadlock| deadlock.confirmed).count();
-    add("deadlocks", "Groups of sessions that wait for each other", &[], deadlocks as f64);
+    add(
+        "queue_items",
+        "Items in all queues",
+        &[],
+        statistics.items as f64,
+    );
+    let deadlocks = revision
+        .deadlocks()
+        .iter()
+        .filter(|deadlock| deadlock.confirmed)
+        .count();
+    add(
+        "deadlocks",
+        "Groups of sessions that wait for each other",
+        &[],
+        deadlocks as f64,
+    );
 
     let mut findings = BTreeMap::new();
     for finding in revision.all_findings() {
-        *findings.entry((&finding.code, finding.severity)).or_insert(0_u32) += 1;
+        *findings
+            .entry((&finding.code, finding.severity))
+            .or_insert(0_u32) += 1;
     }
     for ((code, severity), count) in findings {
         let severity = json_name(&severity);
         let labels = [("code", code.as_str()), ("severity", severity.as_str())];
-        add("findings", "Problems of locks, queues and sessions", &labels, f64::from(count));
+        add(
+            "findings",
+            "Problems of locks, queues and sessions",
+            &labels,
+            f64::from(count),
+        );
     }
     let incidents = cluster.incidents();
-    let open = incidents.iter().filter(|incident| incident.until.is_none()).count();
-    add("open_incidents", "Problems that have lasted for some time", &[], open as f64);
+    let open = incidents
+        .iter()
+        .filter(|incident| incident.until.is_none())
+        .count();
+    add(
+        "open_incidents",
+        "Problems that have lasted for some time",
+        &[],
+        open as f64,
+    );
 
     if paths.is_empty() {
         return;
@@ -203,18 +342,51 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         positions.retain(|(_, path)| paths.iter().any(|pattern| pattern.matches(path)));
     }
     let left_out = locks.len().saturating_sub(MAX_PATHS) + queues.len().saturating_sub(MAX_PATHS);
-    add("series_left_out", "Locks and queues beyond the limit of series", &[], left_out as f64);
-    for lock in locks.iter().take(MAX_PATHS).filter_map(|(_, path)| revision.lock(path, 0)) {
+    add(
+        "series_left_out",
+        "Locks and queues beyond the limit of series",
+        &[],
+        left_out as f64,
+    );
+    for lock in locks
+        .iter()
+        .take(MAX_PATHS)
+        .filter_map(|(_, path)| revision.lock(path, 0))
+    {
         let labels = [("path", lock.path.as_str())];
-        add("lock_waiters", "Clients that wait for this lock", &labels, f64::from(lock.blocked));
+        add(
+            "lock_waiters",
+            "Clients that wait for this lock",
+            &labels,
+            f64::from(lock.blocked),
+        );
         let held = lock.held_since.map_or(0.0, age);
-        add("lock_held_seconds", "How long the first holder has held this lock", &labels, held);
+        add(
+            "lock_held_seconds",
+            "How long the first holder has held this lock",
+            &labels,
+            held,
+        );
     }
-    for queue in queues.iter().take(MAX_PATHS).filter_map(|(_, path)| revision.queue(path)) {
+    for queue in queues
+        .iter()
+        .take(MAX_PATHS)
+        .filter_map(|(_, path)| revision.queue(path))
+    {
         let labels = [("path", queue.path.as_str())];
-        add("queue_depth", "Items in this queue", &labels, f64::from(queue.depth));
+        add(
+            "queue_depth",
+            "Items in this queue",
+            &labels,
+            f64::from(queue.depth),
+        );
         let oldest = queue.oldest.map_or(0.0, age);
-        add("queue_oldest_seconds", "The age of the oldest item in this queue", &labels, oldest);
+        add(
+            "queue_oldest_seconds",
+            "The age of the oldest item in this queue",
+            &labels,
+            oldest,
+        );
     }
 }
 

@@ -35,23 +35,36 @@ pub(super) struct RequestIdentity {
 
 /// Identifies the caller. Requests without a valid identity pass; the extractor of [`Principal`] refuses them.
 pub(super) async fn identify(State(app): State<App>, mut request: Request, next: Next) -> Response {
-    let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() else {
+    let Some(ConnectInfo(peer)) = request
+        .extensions()
+        .get::<ConnectInfo<SocketAddr>>()
+        .copied()
+    else {
         tracing::error!("a request has no client address");
         return Problem::internal().into_response();
     };
     let peer = peer.ip().to_canonical();
     let (listen, authenticator) = (&app.config.listen, &app.authenticator);
-    let is_unencrypted = listen.is_reachable_remotely() && !listen.has_certificate() && !peer.is_loopback();
-    if is_unencrypted && authenticator.mode != AuthMode::Key && !authenticator.is_trusted_proxy(peer) {
-        let detail = "this console has no TLS certificate and can only be reached through its proxy";
+    let is_unencrypted =
+        listen.is_reachable_remotely() && !listen.has_certificate() && !peer.is_loopback();
+    if is_unencrypted
+        && authenticator.mode != AuthMode::Key
+        && !authenticator.is_trusted_proxy(peer)
+    {
+        let detail =
+            "this console has no TLS certificate and can only be reached through its proxy";
         return Problem::new(RefusalCode::ForeignRequest, detail).into_response();
     }
     let headers = request.headers();
     let address = authenticator.client_address(headers, peer);
-    let principal = authenticator.authenticate(headers, peer).and_then(|principal| {
-        principal.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first"))
-    });
-    request.extensions_mut().insert(RequestIdentity { address, principal });
+    let principal = authenticator
+        .authenticate(headers, peer)
+        .and_then(|principal| {
+            principal.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first"))
+        });
+    request
+        .extensions_mut()
+        .insert(RequestIdentity { address, principal });
     next.run(request).await
 }
 
@@ -62,17 +75,30 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
     for (name, value) in [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
-        (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
-        (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+        (
+            HeaderName::from_static("cross-origin-opener-policy"),
+            "same-origin",
+        ),
+        (
+            HeaderName::from_static("cross-origin-resource-policy"),
+            "same-origin",
+        ),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
     // Downloads have a stricter policy, and static files can be cached.
     let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
-    headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
-    headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    headers
+        .entry(header::CONTENT_SECURITY_POLICY)
+        .or_insert(policy);
+    headers
+        .entry(header::CACHE_CONTROL)
+        .or_insert(HeaderValue::from_static("no-store"));
     if app.config.listen.has_certificate() {
-        headers.insert(header::STRICT_TRANSPORT_SECURITY, HeaderValue::from_static("max-age=31536000"));
+        headers.insert(
+            header::STRICT_TRANSPORT_SECURITY,
+            HeaderValue::from_static("max-age=31536000"),
+        );
     }
     response
 }
@@ -89,7 +115,11 @@ pub(super) async fn check_origin(State(app): State<App>, request: Request, next:
     }
 }
 
-fn check_request(allowed_hosts: Option<&[String]>, uses_tls: bool, request: &Request) -> Result<(), Problem> {
+fn check_request(
+    allowed_hosts: Option<&[String]>,
+    uses_tls: bool,
+    request: &Request,
+) -> Result<(), Problem> {
     let headers = request.headers();
     let foreign = |detail: &str| Err(Problem::new(RefusalCode::ForeignRequest, detail));
     let foreign_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
@@ -97,22 +127,30 @@ fn check_request(allowed_hosts: Option<&[String]>, uses_tls: bool, request: &Req
         return foreign_host("the request must have one Host header");
     };
     // The request line may name a host, too. A proxy might check one while this console uses the other.
-    if request.uri().authority().is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host)) {
+    if request
+        .uri()
+        .authority()
+        .is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host))
+    {
         return foreign_host("the request names two different hosts");
     }
     if allowed_hosts.is_some_and(|allowed| !is_own_host(allowed, host)) {
         return foreign_host("unknown Host; add it to `allowed_hosts` in the configuration");
     }
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
-        single_header(headers, header::ORIGIN).is_some_and(|origin| is_same_origin(origin, host, uses_tls))
+        single_header(headers, header::ORIGIN)
+            .is_some_and(|origin| is_same_origin(origin, host, uses_tls))
     });
     // No other site can make a browser send a token.
-    let has_token = headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
+    let has_token =
+        headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
     if headers.contains_key(header::UPGRADE) {
         return match is_own_origin {
             Some(true) => Ok(()),
             None if has_token => Ok(()),
-            _ => foreign("a stream must be opened from the console's own site, with its Origin header"),
+            _ => foreign(
+                "a stream must be opened from the console's own site, with its Origin header",
+            ),
         };
     }
     // Requests of the OpenID provider are authenticated by the signature of their token.
@@ -139,7 +177,9 @@ fn is_own_host(allowed_hosts: &[String], host: &str) -> bool {
         Some((name, port)) if !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) => name,
         _ => host,
     };
-    let mut allowed = LOOPBACK_NAMES.into_iter().chain(allowed_hosts.iter().map(String::as_str));
+    let mut allowed = LOOPBACK_NAMES
+        .into_iter()
+        .chain(allowed_hosts.iter().map(String::as_str));
     allowed.any(|own| name.eq_ignore_ascii_case(own))
 }
 
@@ -156,15 +196,21 @@ mod tests {
     use super::*;
 
     fn request(method: &str, headers: &[(&str, &str)]) -> Request {
-        let builder = axum::http::Request::builder().method(method).uri("/api/v1/clusters");
-        let builder = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        let builder = axum::http::Request::builder()
+            .method(method)
+            .uri("/api/v1/clusters");
+        let builder = headers.iter().fold(builder, |builder, (name, value)| {
+            builder.header(*name, *value)
+        });
         builder.body(Body::empty()).unwrap()
     }
 
     #[test]
     fn foreign_host_is_refused() {
         let allowed = ["ops.example".to_owned()];
-        let check = |headers: &[(&str, &str)]| check_request(Some(&allowed), false, &request("GET", headers));
+        let check = |headers: &[(&str, &str)]| {
+            check_request(Some(&allowed), false, &request("GET", headers))
+        };
         for host in [
             "localhost:9180",
             "127.0.0.1:1",
@@ -204,19 +250,28 @@ mod tests {
             "",
         ] {
             let problem = check(&[("host", host)]).expect_err(host);
-            assert_eq!(problem.into_response().status(), StatusCode::MISDIRECTED_REQUEST, "{host}");
+            assert_eq!(
+                problem.into_response().status(),
+                StatusCode::MISDIRECTED_REQUEST,
+                "{host}"
+            );
         }
         let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
         assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");
         assert!(check(&[]).is_err());
         assert!(check(&[("host", "localhost"), ("host", "localhost")]).is_err());
         let absolute = |uri: &str| {
-            let request = axum::http::Request::builder().uri(uri).header("host", "localhost:9180");
+            let request = axum::http::Request::builder()
+                .uri(uri)
+                .header("host", "localhost:9180");
             check_request(Some(&allowed), false, &request.body(Body::empty()).unwrap())
         };
         assert!(absolute("http://localhost:9180/api/v1/clusters").is_ok());
         assert!(absolute("http://evil.example/api/v1/clusters").is_err());
-        assert!(absolute("http://ops.example/api/v1/clusters").is_err(), "both are allowed, but they differ");
+        assert!(
+            absolute("http://ops.example/api/v1/clusters").is_err(),
+            "both are allowed, but they differ"
+        );
     }
 
     const HOST: (&str, &str) = ("host", "localhost:9180");
@@ -228,7 +283,13 @@ mod tests {
 
     #[test]
     fn cross_site_write_is_refused() {
-        let sites = [None, Some("same-origin"), Some("same-site"), Some("cross-site"), Some("none")];
+        let sites = [
+            None,
+            Some("same-origin"),
+            Some("same-site"),
+            Some("cross-site"),
+            Some("none"),
+        ];
         let origins = [
             None,
             Some("http://localhost:9180"),
@@ -239,7 +300,10 @@ mod tests {
             Some("null"),
         ];
         for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"] {
-            for (site, origin) in sites.iter().flat_map(|site| origins.map(|origin| (*site, origin))) {
+            for (site, origin) in sites
+                .iter()
+                .flat_map(|site| origins.map(|origin| (*site, origin)))
+            {
                 for csrf in [None, Some("1"), Some("2")] {
                     let mut headers = vec![HOST];
                     headers.extend(site.map(|site| ("sec-fetch-site", site)));
@@ -254,17 +318,30 @@ mod tests {
                 }
             }
         }
-        let (own, other) = (("origin", "http://localhost:9180"), ("origin", "http://evil.example"));
+        let (own, other) = (
+            ("origin", "http://localhost:9180"),
+            ("origin", "http://evil.example"),
+        );
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));
-        let (own, other) = (("sec-fetch-site", "same-origin"), ("sec-fetch-site", "cross-site"));
+        let (own, other) = (
+            ("sec-fetch-site", "same-origin"),
+            ("sec-fetch-site", "cross-site"),
+        );
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));
     }
 
     #[test]
     fn tls_requires_https_origin() {
-        for (origin, expected) in [("https://localhost:9180", true), ("http://localhost:9180", false)] {
+        for (origin, expected) in [
+            ("https://localhost:9180", true),
+            ("http://localhost:9180", false),
+        ] {
             let request = request("POST", &[HOST, ("origin", origin), CSRF]);
-            assert_eq!(check_request(Some(&[]), true, &request).is_ok(), expected, "{origin}");
+            assert_eq!(
+                check_request(Some(&[]), true, &request).is_ok(),
+                expected,
+                "{origin}"
+            );
         }
     }
 
@@ -274,8 +351,14 @@ mod tests {
         assert!(accepts("POST", &[HOST, token, CSRF]));
         assert!(!accepts("POST", &[HOST, token]));
         assert!(!accepts("POST", &[HOST, token, CSRF, cookie]));
-        assert!(!accepts("POST", &[HOST, token, CSRF, ("origin", "http://evil.example")]));
-        assert!(!accepts("POST", &[HOST, token, CSRF, ("sec-fetch-site", "cross-site")]));
+        assert!(!accepts(
+            "POST",
+            &[HOST, token, CSRF, ("origin", "http://evil.example")]
+        ));
+        assert!(!accepts(
+            "POST",
+            &[HOST, token, CSRF, ("sec-fetch-site", "cross-site")]
+        ));
         assert!(accepts("GET", &[HOST, token, ("upgrade", "websocket")]));
     }
 
@@ -283,7 +366,10 @@ mod tests {
     fn stream_needs_origin() {
         let upgrade = ("upgrade", "websocket");
         assert!(!accepts("GET", &[HOST, upgrade]));
-        assert!(accepts("GET", &[HOST, upgrade, ("origin", "http://localhost:9180")]));
+        assert!(accepts(
+            "GET",
+            &[HOST, upgrade, ("origin", "http://localhost:9180")]
+        ));
         assert!(!accepts("GET", &[HOST, upgrade, ("origin", "null")]));
     }
 }

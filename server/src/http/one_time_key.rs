@@ -24,12 +24,17 @@ pub(super) async fn require_key(
     if app.authenticator.mode != AuthMode::Key || matches!(path, "/healthz" | "/readyz") {
         return next.run(request).await;
     }
-    let key = request.uri().query().and_then(|query| query.strip_prefix("key="));
+    let key = request
+        .uri()
+        .query()
+        .and_then(|query| query.strip_prefix("key="));
     let key = key.filter(|_| path == "/" && request.method() == Method::GET);
     let headers = request.headers();
     let response = match (identity.principal, key) {
         (Ok(_), None) => return next.run(request).await,
-        (Ok(_), Some(_)) => Some(Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response()),
+        (Ok(_), Some(_)) => {
+            Some(Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response())
+        }
         (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
         (Err(_), None) => None,
     };

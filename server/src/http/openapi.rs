@@ -51,7 +51,10 @@ impl Operation<'_> {
     }
 
     fn add_freshness_headers(&mut self) {
-        let responses = self.fields["responses"].as_object_mut().into_iter().flatten();
+        let responses = self.fields["responses"]
+            .as_object_mut()
+            .into_iter()
+            .flatten();
         for (status, response) in responses {
             // Callers who are not signed in learn nothing about a cluster.
             let is_required = status.starts_with(['2', '3']);
@@ -92,7 +95,12 @@ macro_rules! method {
         {
             self.router = self.router.route(path, on(MethodFilter::$filter, handler));
             let descriptions: Vec<Description> = vec![Box::new(H::describe)];
-            self.routes.push(Route { method: stringify!($name), path, summary, descriptions });
+            self.routes.push(Route {
+                method: stringify!($name),
+                path,
+                summary,
+                descriptions,
+            });
             self
         }
     };
@@ -106,14 +114,18 @@ impl Routes {
 
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
     pub(super) fn returns<T: JsonSchema>(self, status: StatusCode) -> Self {
-        self.describe_last(Box::new(move |operation| operation.add_json_response::<T>(status)))
+        self.describe_last(Box::new(move |operation| {
+            operation.add_json_response::<T>(status)
+        }))
     }
 
     /// Describes a response of the last route that is a file or has no body.
     pub(super) fn returns_media(self, status: StatusCode, media_types: &'static [&str]) -> Self {
         self.describe_last(Box::new(move |operation| {
             let response = operation.add_response(status);
-            media_types.iter().for_each(|media_type| response["content"][media_type] = json!({}));
+            media_types
+                .iter()
+                .for_each(|media_type| response["content"][media_type] = json!({}));
         }))
     }
 
@@ -127,26 +139,39 @@ impl Routes {
 
 impl Route {
     fn operation(&self, schemas: &mut SchemaGenerator) -> Value {
-        let Self { method, path, summary, .. } = self;
-        let names = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
-        let in_path =
-            |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
+        let Self {
+            method,
+            path,
+            summary,
+            ..
+        } = self;
+        let names = path
+            .split('/')
+            .filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+        let in_path = |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
         let mut parameters: Vec<Value> = names.map(in_path).collect();
         if *method != "get" {
             let schema = json!({"type": "string", "enum": ["1"]});
             parameters
                 .push(json!({"name": api::CSRF_HEADER, "in": "header", "required": true, "schema": schema}));
         }
-        let name = path.trim_start_matches("/clusters/{cluster}").replace(['/', '-', '.'], "_");
-        let problem =
-            json!({"application/problem+json": {"schema": schemas.subschema_for::<api::Problem>()}});
+        let name = path
+            .trim_start_matches("/clusters/{cluster}")
+            .replace(['/', '-', '.'], "_");
+        let problem = json!({"application/problem+json": {"schema": schemas.subschema_for::<api::Problem>()}});
         let fields = json!({
             "operationId": format!("{method}{}", name.replace('{', "by_").replace('}', "")),
             "summary": summary,
             "responses": {"4XX": {"description": "Refused", "content": problem}, "5XX": {"description": "Failed", "content": problem}},
         });
-        let mut operation = Operation { schemas, parameters, fields };
-        self.descriptions.iter().for_each(|describe| describe(&mut operation));
+        let mut operation = Operation {
+            schemas,
+            parameters,
+            fields,
+        };
+        self.descriptions
+            .iter()
+            .for_each(|describe| describe(&mut operation));
         if path.starts_with("/clusters/{cluster}") {
             operation.add_freshness_headers();
         }
@@ -201,7 +226,9 @@ impl<T: JsonSchema> Describe for Query<T> {
     fn describe(operation: &mut Operation<'_>) {
         let object = T::json_schema(operation.schemas).to_value();
         for (name, schema) in object["properties"].as_object().into_iter().flatten() {
-            let required = object["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
+            let required = object["required"]
+                .as_array()
+                .is_some_and(|names| names.contains(&json!(name)));
             let schema = without_null(schema.clone());
             operation
                 .parameters
@@ -224,7 +251,8 @@ fn without_null(mut schema: Value) -> Value {
 impl<T: JsonSchema, const MAX_BYTES: usize> Describe for Body<T, MAX_BYTES> {
     fn describe(operation: &mut Operation<'_>) {
         let schema = operation.schemas.subschema_for::<T>();
-        operation.fields["requestBody"] = json!({"required": true, "content": {JSON: {"schema": schema}}});
+        operation.fields["requestBody"] =
+            json!({"required": true, "content": {JSON: {"schema": schema}}});
     }
 }
 

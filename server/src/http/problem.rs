@@ -26,7 +26,10 @@ impl Problem {
 
     /// A failure of the server whose cause has been logged.
     pub fn internal() -> Self {
-        Self::new(RefusalCode::Internal, "internal error; see the server's log")
+        Self::new(
+            RefusalCode::Internal,
+            "internal error; see the server's log",
+        )
     }
 
     /// Logs a failure of the server. The response doesn't reveal its cause.
@@ -38,13 +41,19 @@ impl Problem {
     /// The response contains the new plan.
     pub fn plan_changed(plan: Plan) -> Self {
         let detail = "the plan has changed since you reviewed it; review the new plan";
-        Self { refusal: Refusal::new(RefusalCode::PlanChanged, detail), plan: Some(Box::new(plan)) }
+        Self {
+            refusal: Refusal::new(RefusalCode::PlanChanged, detail),
+            plan: Some(Box::new(plan)),
+        }
     }
 }
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        Self { refusal, plan: None }
+        Self {
+            refusal,
+            plan: None,
+        }
     }
 }
 
@@ -66,9 +75,10 @@ impl From<zookeeper::Error> for Problem {
 
 fn status(code: RefusalCode) -> StatusCode {
     match code {
-        RefusalCode::BadRequest | RefusalCode::BadBody | RefusalCode::BadPath | RefusalCode::BadFrame => {
-            StatusCode::BAD_REQUEST
-        }
+        RefusalCode::BadRequest
+        | RefusalCode::BadBody
+        | RefusalCode::BadPath
+        | RefusalCode::BadFrame => StatusCode::BAD_REQUEST,
         RefusalCode::NotSignedIn | RefusalCode::BadLogin => StatusCode::UNAUTHORIZED,
         RefusalCode::ForeignRequest
         | RefusalCode::ReadOnly
@@ -134,6 +144,11 @@ impl IntoResponse for Problem {
             code: self.refusal.code,
             plan: self.plan,
         };
-        (status, [(header::CONTENT_TYPE, "application/problem+json")], Json(body)).into_response()
+        (
+            status,
+            [(header::CONTENT_TYPE, "application/problem+json")],
+            Json(body),
+        )
+            .into_response()
     }
 }

@@ -36,9 +36,14 @@ pub(super) async fn get(
 ) -> Result<Json<QueueBody>, Problem> {
     let path = parse_path(&text)?;
     let revision = cluster.revision();
-    let queue = revision.queue(&path).ok_or_else(|| no_queue(&cluster, &path))?;
+    let queue = revision
+        .queue(&path)
+        .ok_or_else(|| no_queue(&cluster, &path))?;
     let because = Some(revision.queue_detection_reason(&path));
-    Ok(Json(QueueBody { because, ..QueueBody::at(queue, clock::now()) }))
+    Ok(Json(QueueBody {
+        because,
+        ..QueueBody::at(queue, clock::now())
+    }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -57,7 +62,9 @@ pub(super) async fn items(
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 100)?;
     let revision = cluster.revision();
-    let queue = revision.queue(&path).ok_or_else(|| no_queue(&cluster, &path))?;
+    let queue = revision
+        .queue(&path)
+        .ok_or_else(|| no_queue(&cluster, &path))?;
     let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
     let has_more = items.len() > limit;
     items.truncate(limit);
@@ -65,7 +72,10 @@ pub(super) async fn items(
     Ok(Json(Page {
         revision: revision.id(),
         total: u64::from(queue.depth),
-        next: items.last().filter(|_| has_more).map(|item| item.name.clone()),
+        next: items
+            .last()
+            .filter(|_| has_more)
+            .map(|item| item.name.clone()),
         items: items.into_iter().map(|item| item.with_age(now)).collect(),
     }))
 }

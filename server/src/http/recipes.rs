@@ -27,7 +27,11 @@ fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
     }
     let mut kept = app.recipes.saved_names();
     kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
-    RecipesBody { known: built_in_recipes(), declared, kept }
+    RecipesBody {
+        known: built_in_recipes(),
+        declared,
+        kept,
+    }
 }
 
 /// The locks and queues that a declaration would recognise now. Nothing is saved.
@@ -35,12 +39,21 @@ pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipeTrial>, Problem> {
-    context.app.authorizer.check_at(&context.principal, Permission::TryRecipe, None, context.name())?;
+    context.app.authorizer.check_at(
+        &context.principal,
+        Permission::TryRecipe,
+        None,
+        context.name(),
+    )?;
     let (declared, toml) = validate(declaration)?;
     let revision = context.visible().revision();
     // Searching a large tree takes a while, and must not delay other requests.
     let trial = tokio::task::spawn_blocking(move || revision.trial(declared, toml));
-    trial.await.map_err(|error| internal_error(&error))?.map(Json).map_err(bad_recipe)
+    trial
+        .await
+        .map_err(|error| internal_error(&error))?
+        .map(Json)
+        .map_err(bad_recipe)
 }
 
 /// Returns the checked declaration, and its text for a configuration file.
@@ -69,7 +82,10 @@ pub(super) async fn replace(
 ) -> Result<Json<RecipesBody>, Problem> {
     let (_, toml) = validate(declaration.clone())?;
     let detail = format!("change the recipe `{name}`:\n{toml}");
-    change(app, &principal, detail, move |app| app.recipes.replace(&name, declaration)).await
+    change(app, &principal, detail, move |app| {
+        app.recipes.replace(&name, declaration)
+    })
+    .await
 }
 
 pub(super) async fn delete(
@@ -78,7 +94,10 @@ pub(super) async fn delete(
     Path(name): Path<String>,
 ) -> Result<Json<RecipesBody>, Problem> {
     let detail = format!("delete the recipe `{name}`");
-    change(app, &principal, detail, move |app| app.recipes.remove(&name)).await
+    change(app, &principal, detail, move |app| {
+        app.recipes.remove(&name)
+    })
+    .await
 }
 
 /// Changes the recipes, with an entry in the audit log before and after.
@@ -88,12 +107,19 @@ async fn change(
     detail: String,
     change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
 ) -> Result<Json<RecipesBody>, Problem> {
-    app.authorize_change(principal, Permission::DeclareRecipe, "recipe").await?;
-    let event = app.audit.record_event_intent(principal, "recipe", detail).await?;
+    app.authorize_change(principal, Permission::DeclareRecipe, "recipe")
+        .await?;
+    let event = app
+        .audit
+        .record_event_intent(principal, "recipe", detail)
+        .await?;
     let own = app.clone();
-    let changed =
-        tokio::task::spawn_blocking(move || change(&own)).await.map_err(|error| internal_error(&error))?;
-    app.audit.record_event_outcome(event, changed.as_ref().err().map(ToString::to_string)).await;
+    let changed = tokio::task::spawn_blocking(move || change(&own))
+        .await
+        .map_err(|error| internal_error(&error))?;
+    app.audit
+        .record_event_outcome(event, changed.as_ref().err().map(ToString::to_string))
+        .await;
     changed.map_err(|error| match error {
         ChangeError::Invalid(DeclarationError::NameTaken) => Problem::new(
             RefusalCode::RecipeExists,
@@ -112,7 +138,10 @@ async fn change(
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
 fn bad_recipe(error: DeclarationError) -> Problem {
-    Problem::new(RefusalCode::BadRecipe, format!("`{}`: {error}", error.key()))
+    Problem::new(
+        RefusalCode::BadRecipe,
+        format!("`{}`: {error}", error.key()),
+    )
 }
 
 fn internal_error(error: &dyn std::error::Error) -> Problem {

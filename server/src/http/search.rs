@@ -36,29 +36,47 @@ pub(super) async fn search(
     let limit = parse_limit(parameters.limit, 100)?;
     let after = parameters.after.as_deref().map(parse_path).transpose()?;
     if parameters.q.len() > MAX_QUERY_BYTES {
-        return Err(Problem::bad_request(format!("`q` must have at most {MAX_QUERY_BYTES} bytes")));
+        return Err(Problem::bad_request(format!(
+            "`q` must have at most {MAX_QUERY_BYTES} bytes"
+        )));
     }
     let searches = &context.app.searches;
     let all = searches.acquire(Some(String::new()), MAX_SEARCHES);
     let signed_in = context.principal.mode != AuthMode::None;
-    let own = searches.acquire(signed_in.then(|| context.principal.subject.clone()), MAX_SEARCHES_PER_USER);
+    let own = searches.acquire(
+        signed_in.then(|| context.principal.subject.clone()),
+        MAX_SEARCHES_PER_USER,
+    );
     let permits = all.zip(own).ok_or_else(|| {
-        Problem::new(RefusalCode::Busy, "too many searches are running; try again in a moment")
+        Problem::new(
+            RefusalCode::Busy,
+            "too many searches are running; try again in a moment",
+        )
     })?;
     let (cluster, runtime) = (context.visible(), Handle::current());
     // The search continues if the request is dropped. The server waits for it when it stops.
     let search = context.app.tasks.spawn_blocking(move || {
         let _permits = permits;
-        let query =
-            SearchQuery::parse(&parameters.q).map_err(|error| Problem::bad_request(error.to_string()))?;
+        let query = SearchQuery::parse(&parameters.q)
+            .map_err(|error| Problem::bad_request(error.to_string()))?;
         let read_data = |path: &ZnodePath| {
-            let read = parameters.all_data.then(|| runtime.block_on(cluster.read_data(path)))?;
+            let read = parameters
+                .all_data
+                .then(|| runtime.block_on(cluster.read_data(path)))?;
             // The page counts znodes that could not be read.
             read.ok().map(|(data, _)| data)
         };
         let revision = cluster.revision();
         let deadline = Instant::now() + MAX_SEARCH_TIME;
-        Ok(Json(revision.search(&query, after.as_ref(), limit, || Instant::now() >= deadline, read_data)))
+        Ok(Json(revision.search(
+            &query,
+            after.as_ref(),
+            limit,
+            || Instant::now() >= deadline,
+            read_data,
+        )))
     });
-    search.await.map_err(|error| Problem::log("a search crashed", &error))?
+    search
+        .await
+        .map_err(|error| Problem::log("a search crashed", &error))?
 }

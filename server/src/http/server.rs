@@ -72,7 +72,9 @@ pub async fn serve(
             match tls {
                 None => serve_connection(stream, peer, router, stop).await,
                 Some(tls) => {
-                    if let Ok(Ok(stream)) = tokio::time::timeout(HEADER_TIMEOUT, tls.accept(stream)).await {
+                    if let Ok(Ok(stream)) =
+                        tokio::time::timeout(HEADER_TIMEOUT, tls.accept(stream)).await
+                    {
                         serve_connection(stream, peer, router, stop).await;
                     }
                 }
@@ -103,7 +105,11 @@ async fn serve_connection(
         .with_upgrades();
     let mut connection = std::pin::pin!(connection);
     // Errors only concern this client, and end its connection.
-    if stop.run_until_cancelled(connection.as_mut()).await.is_none() {
+    if stop
+        .run_until_cancelled(connection.as_mut())
+        .await
+        .is_none()
+    {
         connection.as_mut().graceful_shutdown();
         connection.await.ok();
     }
@@ -132,7 +138,9 @@ impl ConnectionLimits {
     fn admit(&self, peer: IpAddr) -> Option<(OwnedSemaphorePermit, Permit<IpAddr>)> {
         let peer = peer.to_canonical();
         let shared = peer.is_loopback() || contains_address(&self.trusted_proxies, peer);
-        let address = self.by_address.acquire((!shared).then(|| client_network(peer)), self.per_address)?;
+        let address = self
+            .by_address
+            .acquire((!shared).then(|| client_network(peer)), self.per_address)?;
         let total = self.total.clone().try_acquire_owned().ok()?;
         Some((total, address))
     }
@@ -152,7 +160,13 @@ fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+    if let Err(error) = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    ) {
         tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }
@@ -173,7 +187,10 @@ mod tests {
         let first = admit("192.0.2.1");
         assert!(first.is_some());
         assert!(admit("192.0.2.1").is_none());
-        assert!(admit("::ffff:192.0.2.1").is_none(), "the same address, seen on an IPv6 socket");
+        assert!(
+            admit("::ffff:192.0.2.1").is_none(),
+            "the same address, seen on an IPv6 socket"
+        );
         let others = ["192.0.2.2", "2001:db8::1"].map(admit);
         assert!(others.iter().all(Option::is_some));
         assert!(admit("2001:db8::ffff:1").is_none(), "the same /64");
@@ -182,6 +199,9 @@ mod tests {
         assert!(admit("192.0.2.1").is_some());
         let exempt = ["10.0.0.1", "10.0.0.1", "::1", "127.0.0.1"].map(admit);
         assert!(exempt.iter().all(Option::is_some));
-        assert!(admit("127.0.0.1").is_none(), "the total counts for every address");
+        assert!(
+            admit("127.0.0.1").is_none(),
+            "the total counts for every address"
+        );
     }
 }

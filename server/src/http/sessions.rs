@@ -24,15 +24,27 @@ pub(super) struct ListQuery {
 /// The sessions that own an ephemeral znode, those that block the most first.
 pub(super) async fn list(
     cluster: VisibleCluster,
-    Query(ListQuery { q: query, limit, at }): Query<ListQuery>,
+    Query(ListQuery {
+        q: query,
+        limit,
+        at,
+    }): Query<ListQuery>,
 ) -> Result<Json<Vec<ClientSessionBody>>, Problem> {
-    let view = View::Sessions { query, limit: parse_limit(limit, 500)? as u32 };
+    let view = View::Sessions {
+        query,
+        limit: parse_limit(limit, 500)? as u32,
+    };
     let sessions = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Sessions(list) => list.rows,
         _ => Vec::new(),
     };
     let now = at.unwrap_or_else(clock::now);
-    Ok(Json(sessions.into_iter().map(|session| ClientSessionBody::at(session, now)).collect()))
+    Ok(Json(
+        sessions
+            .into_iter()
+            .map(|session| ClientSessionBody::at(session, now))
+            .collect(),
+    ))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -47,8 +59,9 @@ pub(super) async fn get(
     cluster: VisibleCluster,
     Query(SessionQuery { session, at }): Query<SessionQuery>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
-    let session =
-        session.parse::<SessionId>().map_err(|error| Problem::bad_request(format!("`session`: {error}")))?;
+    let session = session
+        .parse::<SessionId>()
+        .map_err(|error| Problem::bad_request(format!("`session`: {error}")))?;
     let view = View::Session { session };
     let detail = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Session(detail) => detail,
@@ -60,23 +73,40 @@ pub(super) async fn get(
         );
         Problem::new(RefusalCode::NotFound, detail)
     };
-    ClientSessionDetail::at(detail, at.unwrap_or_else(clock::now)).map(Json).ok_or_else(unknown)
+    ClientSessionDetail::at(detail, at.unwrap_or_else(clock::now))
+        .map(Json)
+        .ok_or_else(unknown)
 }
 
 /// How each server answered when it was asked for its sessions.
 pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionSource>>, Problem> {
-    let view = View::Sessions { query: String::new(), limit: 1 };
-    Ok(Json(cluster.revision_for(&view, None).await?.session_sources().to_vec()))
+    let view = View::Sessions {
+        query: String::new(),
+        limit: 1,
+    };
+    Ok(Json(
+        cluster
+            .revision_for(&view, None)
+            .await?
+            .session_sources()
+            .to_vec(),
+    ))
 }
 
 pub(super) async fn waits(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,
 ) -> Result<Json<WaitGraph>, Problem> {
-    Ok(Json(match cluster.revision_for(&View::Waits, at).await?.view(&View::Waits) {
-        Content::Waits(graph) => graph,
-        _ => WaitGraph::default(),
-    }))
+    Ok(Json(
+        match cluster
+            .revision_for(&View::Waits, at)
+            .await?
+            .view(&View::Waits)
+        {
+            Content::Waits(graph) => graph,
+            _ => WaitGraph::default(),
+        },
+    ))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -93,5 +123,10 @@ pub(super) async fn findings(
     Query(FindingsQuery { code, limit, at }): Query<FindingsQuery>,
 ) -> Result<Json<FindingList>, Problem> {
     let limit = parse_limit(limit, 500)?;
-    Ok(Json(cluster.revision_at(at).await?.findings(code.as_deref(), limit)))
+    Ok(Json(
+        cluster
+            .revision_at(at)
+            .await?
+            .findings(code.as_deref(), limit),
+    ))
 }

@@ -35,7 +35,8 @@ pub(super) async fn node(
     let path = parse_path(&path)?;
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
     if bytes > MAX_DATA_BYTES {
-        let detail = format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
+        let detail =
+            format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
         return Err(Problem::bad_request(detail));
     }
     let mut node = read_node(&cluster, &path).await?;
@@ -63,7 +64,10 @@ pub(super) async fn data(
         (node.data.0, node.stat) = cluster.read_data(&path).await?;
     }
     let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
-    if headers.get(header::IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == etag.as_bytes()) {
+    if headers
+        .get(header::IF_NONE_MATCH)
+        .is_some_and(|known| known.as_bytes() == etag.as_bytes())
+    {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, etag)]).into_response());
     }
     let file = file_headers("application/octet-stream", path.name());
@@ -77,7 +81,10 @@ pub(super) async fn values(
 ) -> Result<Json<Vec<ZnodeValue>>, Problem> {
     let path = parse_path(&path)?;
     let revision = cluster.revision();
-    let (exists, values) = (revision.record(&path).is_some(), cluster.earlier_values(&path));
+    let (exists, values) = (
+        revision.record(&path).is_some(),
+        cluster.earlier_values(&path),
+    );
     if exists && !revision.visibility().can_see_data(&path) {
         return Err(masked(&path));
     }
@@ -91,11 +98,16 @@ pub(super) async fn values(
         complete: usize::try_from(stat.data_length).is_ok_and(|length| length == data.len()),
         data: Bytes(data.to_vec()),
     };
-    Ok(Json(values.into_iter().take(MAX_VALUES).map(value).collect()))
+    Ok(Json(
+        values.into_iter().take(MAX_VALUES).map(value).collect(),
+    ))
 }
 
 fn masked(path: &ZnodePath) -> Problem {
-    Problem::new(RefusalCode::Forbidden, format!("your role may not read the data of `{path}`"))
+    Problem::new(
+        RefusalCode::Forbidden,
+        format!("your role may not read the data of `{path}`"),
+    )
 }
 
 async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, Problem> {
@@ -125,14 +137,43 @@ pub(super) async fn children(
 ) -> Result<Json<ChildrenBody>, Problem> {
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 500)? as u32;
-    let ChildrenQuery { q, sort, values, after, .. } = query;
-    let range = ChildRange { query: q, sort, values, ..ChildRange::first(path, limit) };
+    let ChildrenQuery {
+        q,
+        sort,
+        values,
+        after,
+        ..
+    } = query;
+    let range = ChildRange {
+        query: q,
+        sort,
+        values,
+        ..ChildRange::first(path, limit)
+    };
     let revision = cluster.revision();
-    let found = revision.children_after(&range, after.as_deref()).ok_or_else(|| no_node(&range.path))?;
-    let ChildPage { total, sort, rows: items, next } = found;
-    Ok(Json(ChildrenBody { page: Page { revision: revision.id(), total, items, next }, sort }))
+    let found = revision
+        .children_after(&range, after.as_deref())
+        .ok_or_else(|| no_node(&range.path))?;
+    let ChildPage {
+        total,
+        sort,
+        rows: items,
+        next,
+    } = found;
+    Ok(Json(ChildrenBody {
+        page: Page {
+            revision: revision.id(),
+            total,
+            items,
+            next,
+        },
+        sort,
+    }))
 }
 
 pub(super) fn no_node(path: &ZnodePath) -> Problem {
-    Problem::new(RefusalCode::NoNode, format!("there is no znode at `{path}`"))
+    Problem::new(
+        RefusalCode::NoNode,
+        format!("there is no znode at `{path}`"),
+    )
 }

@@ -12,7 +12,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_model::{SessionReport, Tree, diff};
-use zooscope_protocol::{ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, ZnodePath, Zxid};
+use zooscope_protocol::{
+    ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, ZnodePath, Zxid,
+};
 
 use super::health::{Health, catch_up, probe_health};
 use super::reader::{Reader, retry_throttled, scan};
@@ -23,7 +25,9 @@ use super::{Mirror, Writer};
 use crate::clock;
 use crate::config::Cluster;
 use crate::session_info::Demand;
-use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent};
+use crate::zookeeper::{
+    ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent,
+};
 
 const MIN_RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(2);
@@ -105,7 +109,8 @@ impl Follower {
     /// Opens a session and sets its watch. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
     async fn connect(&mut self) -> Result<ActiveSession, Error> {
         self.writer.set_reader(None);
-        let session = SessionHandle::open(&self.cluster.mirror_access, self.cluster.session_timeout).await?;
+        let session =
+            SessionHandle::open(&self.cluster.mirror_access, self.cluster.session_timeout).await?;
         let disconnected = session.disconnected();
         retry_throttled(|| catch_up(&session)).await?;
         let first_zxid = session.last_zxid();
@@ -116,7 +121,11 @@ impl Follower {
         let mut tasks = Vec::new();
         let fallback = match self.set_watch(&session).await? {
             Ok(watch) => {
-                tasks.push(spawn(drain_watch(watch, reader.clone(), self.writer.mirror.clone())));
+                tasks.push(spawn(drain_watch(
+                    watch,
+                    reader.clone(),
+                    self.writer.mirror.clone(),
+                )));
                 None
             }
             Err(cause) => Some(cause),
@@ -132,19 +141,32 @@ impl Follower {
         info!(cluster = self.cluster.name, session = %session.id(), version, ?fallback, "connected to ZooKeeper");
         self.writer.info.server_version = version;
         self.writer.set_reader(Some(reader.clone()));
-        Ok(ActiveSession { reader, fallback, first_zxid, health, _tasks: tasks })
+        Ok(ActiveSession {
+            reader,
+            fallback,
+            first_zxid,
+            health,
+            _tasks: tasks,
+        })
     }
 
     /// Sets the recursive watch, or returns why the server has none.
-    async fn set_watch(&self, session: &SessionHandle) -> Result<Result<Watch, FallbackCause>, Error> {
+    async fn set_watch(
+        &self,
+        session: &SessionHandle,
+    ) -> Result<Result<Watch, FallbackCause>, Error> {
         let software = session.software();
         match software.kind {
             ServerKind::Keeper => Ok(Err(FallbackCause::Keeper)),
             // One unanswered `srvr` does not turn Keeper into ZooKeeper.
-            _ if software.version.is_none() && self.writer.info.is_keeper() => Ok(Err(FallbackCause::Keeper)),
+            _ if software.version.is_none() && self.writer.info.is_keeper() => {
+                Ok(Err(FallbackCause::Keeper))
+            }
             ServerKind::Old => Ok(Err(FallbackCause::OldServer)),
             ServerKind::Current => match retry_throttled(|| session.watch()).await {
-                Err(Error::Marshalling | Error::Unsupported) => Ok(Err(FallbackCause::WatchRefused)),
+                Err(Error::Marshalling | Error::Unsupported) => {
+                    Ok(Err(FallbackCause::WatchRefused))
+                }
                 watch => watch.map(Ok),
             },
         }
@@ -168,7 +190,9 @@ impl Follower {
                     private_parents,
                     started,
                 );
-                let error = updater.run(active.health.clone(), &mut self.session_reports).await;
+                let error = updater
+                    .run(active.health.clone(), &mut self.session_reports)
+                    .await;
                 self.disconnected_since = Some(Instant::now());
                 self.last_zxid = active.reader.session.last_zxid();
                 error
@@ -206,14 +230,15 @@ impl Follower {
         let mut reported_at = started;
         let failed_scans = self.failed_scans;
         self.failed_scans += 1;
-        let (tree, private_parents) = scan(&active.reader, failed_scans, &before, |znodes, expected| {
-            if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
-                reported_at = Instant::now();
-                (writer.info.znodes, writer.info.expected) = (znodes, expected);
-                writer.publish();
-            }
-        })
-        .await?;
+        let (tree, private_parents) =
+            scan(&active.reader, failed_scans, &before, |znodes, expected| {
+                if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
+                    reported_at = Instant::now();
+                    (writer.info.znodes, writer.info.expected) = (znodes, expected);
+                    writer.publish();
+                }
+            })
+            .await?;
 
         if let Some(since) = self.disconnected_since.take() {
             self.report_gap(active, &before, &tree, since);
@@ -228,7 +253,12 @@ impl Follower {
 
         let duration = started.elapsed();
         self.writer.mirror.record_scan(duration);
-        info!(cluster = self.cluster.name, znodes, took_ms = duration.as_millis(), "scanned the tree");
+        info!(
+            cluster = self.cluster.name,
+            znodes,
+            took_ms = duration.as_millis(),
+            "scanned the tree"
+        );
         Ok(private_parents)
     }
 
@@ -245,16 +275,30 @@ impl Follower {
         let (from, to) = (self.last_zxid, active.first_zxid);
         // After an election, only the leader reports the new epoch until its first transaction.
         let is_transaction = from.0 as u32 != 0;
-        if has_quorum && ((is_transaction && to < from) || has_older_znode(before, after, &differences)) {
+        if has_quorum
+            && ((is_transaction && to < from) || has_older_znode(before, after, &differences))
+        {
             tracing::warn!(cluster = self.cluster.name, %from, %to, "ZooKeeper went back to an earlier state");
-            note.push_str(&format!("; ZooKeeper went back to an earlier state, from zxid {from} to {to}"));
-            self.writer.info.rollback = Some(Rollback { at: clock::now(), from, to });
+            note.push_str(&format!(
+                "; ZooKeeper went back to an earlier state, from zxid {from} to {to}"
+            ));
+            self.writer.info.rollback = Some(Rollback {
+                at: clock::now(),
+                from,
+                to,
+            });
         }
-        self.writer.mirror.journal().record(EventKind::Gap, None, note);
+        self.writer
+            .mirror
+            .journal()
+            .record(EventKind::Gap, None, note);
     }
 
     fn warn(&mut self, message: &str, error: &Error) {
-        if self.last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+        if self
+            .last_warning
+            .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+        {
             self.last_warning = Some(Instant::now());
             let (cluster, servers) = (&self.cluster.name, &self.cluster.mirror_access.connect);
             tracing::warn!(cluster, %servers, %error, "{message}");
@@ -264,8 +308,8 @@ impl Follower {
     /// The status after an error, and its cause as a sentence.
     fn describe_error(&self, error: &Error) -> (ClusterStatus, String) {
         let chroot = self.cluster.mirror_access.connect.chroot();
-        let is_misconfigured =
-            matches!(error, Error::NoNode | Error::NoAuth) || error.reaction() == Reaction::Reconfigure;
+        let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
+            || error.reaction() == Reaction::Reconfigure;
         let status = match (is_misconfigured, self.has_tree) {
             (true, _) => ClusterStatus::Failed,
             (false, true) => ClusterStatus::Stale,
@@ -283,7 +327,10 @@ impl Follower {
             Error::Connect(causes) => format!("Cannot connect to {causes}."),
             error => {
                 let mut sentence = format!("{error}.");
-                sentence.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+                sentence
+                    .get_mut(..1)
+                    .into_iter()
+                    .for_each(str::make_ascii_uppercase);
                 sentence
             }
         };
@@ -300,8 +347,15 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
     let dirty = &reader.dirty;
     loop {
         match watch.next().await {
-            WatchEvent::Znode { kind, path, zxid, previous_zxid } => {
-                mirror.journal().record_change(kind, path.clone(), zxid, previous_zxid);
+            WatchEvent::Znode {
+                kind,
+                path,
+                zxid,
+                previous_zxid,
+            } => {
+                mirror
+                    .journal()
+                    .record_change(kind, path.clone(), zxid, previous_zxid);
                 // The parent's stat changes with its children.
                 if kind != EventKind::DataChanged
                     && let Some(parent) = path.parent()
@@ -311,7 +365,9 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                 }
                 dirty.mark(path);
             }
-            WatchEvent::InvalidPath(path) => tracing::warn!(path, "ignored an event with an invalid path"),
+            WatchEvent::InvalidPath(path) => {
+                tracing::warn!(path, "ignored an event with an invalid path")
+            }
             WatchEvent::ConnectionChanged => {}
             WatchEvent::Ended => return,
         }

@@ -21,18 +21,44 @@ pub struct Journal {
 impl Journal {
     /// Keeps the newest `capacity` events, at least one.
     pub fn new(capacity: usize) -> Self {
-        Self { capacity: capacity.max(1), events: Mutex::default(), newest: watch::Sender::new(0) }
+        Self {
+            capacity: capacity.max(1),
+            events: Mutex::default(),
+            newest: watch::Sender::new(0),
+        }
     }
 
     /// Records an event of the console.
     pub fn record(&self, kind: EventKind, path: Option<ZnodePath>, note: String) {
-        self.add(|seq, at| Event { seq, at, kind, path, zxid: None, previous_zxid: None, note: Some(note) });
+        self.add(|seq, at| Event {
+            seq,
+            at,
+            kind,
+            path,
+            zxid: None,
+            previous_zxid: None,
+            note: Some(note),
+        });
     }
 
     /// Records a change of a znode.
-    pub fn record_change(&self, kind: EventKind, path: ZnodePath, zxid: Option<Zxid>, previous_zxid: Zxid) {
+    pub fn record_change(
+        &self,
+        kind: EventKind,
+        path: ZnodePath,
+        zxid: Option<Zxid>,
+        previous_zxid: Zxid,
+    ) {
         let previous_zxid = Some(previous_zxid);
-        self.add(|seq, at| Event { seq, at, kind, path: Some(path), zxid, previous_zxid, note: None });
+        self.add(|seq, at| Event {
+            seq,
+            at,
+            kind,
+            path: Some(path),
+            zxid,
+            previous_zxid,
+            note: None,
+        });
     }
 
     fn add(&self, event: impl FnOnce(u64, Timestamp) -> Event) {
@@ -62,9 +88,15 @@ impl Journal {
         let all = self.events.lock();
         let oldest = all.front().map_or(1, |event| event.seq);
         let start = all.partition_point(|event| event.seq <= after);
-        let matching = all.range(start..).filter(|event| matches_path(event, path) && is_visible(event));
+        let matching = all
+            .range(start..)
+            .filter(|event| matches_path(event, path) && is_visible(event));
         let events = matching.take(limit).cloned().collect();
-        JournalPage { events, dropped: (oldest - 1).saturating_sub(after), newest: *self.newest.borrow() }
+        JournalPage {
+            events,
+            dropped: (oldest - 1).saturating_sub(after),
+            newest: *self.newest.borrow(),
+        }
     }
 
     /// The newest `limit` visible events at or below `path`.
@@ -75,7 +107,10 @@ impl Journal {
         is_visible: impl Fn(&Event) -> bool,
     ) -> view::Journal {
         let all = self.events.lock();
-        let matching = all.iter().rev().filter(|event| matches_path(event, path) && is_visible(event));
+        let matching = all
+            .iter()
+            .rev()
+            .filter(|event| matches_path(event, path) && is_visible(event));
         let mut events: Vec<Event> = matching.take(limit as usize).cloned().collect();
         events.reverse();
         view::Journal {
@@ -107,7 +142,13 @@ mod tests {
             journal.record_change(EventKind::Created, path, None, Zxid::default());
         }
         let page = journal.page(0, None, 10, |_| true);
-        assert_eq!(page.events.iter().map(|event| event.seq).collect::<Vec<_>>(), [3, 4, 5]);
+        assert_eq!(
+            page.events
+                .iter()
+                .map(|event| event.seq)
+                .collect::<Vec<_>>(),
+            [3, 4, 5]
+        );
         assert_eq!((page.dropped, page.newest), (2, 5));
         assert_eq!(journal.page(3, None, 10, |_| true).dropped, 0);
         assert_eq!(journal.page(1, None, 1, |_| true).dropped, 1);
@@ -115,7 +156,12 @@ mod tests {
         let one = ZnodePath::parse("/q/4").unwrap();
         assert_eq!(journal.latest(Some(&one), 10, |_| true).events.len(), 1);
         assert_eq!(
-            journal.latest(None, 2, |_| true).events.iter().map(|event| event.seq).collect::<Vec<_>>(),
+            journal
+                .latest(None, 2, |_| true)
+                .events
+                .iter()
+                .map(|event| event.seq)
+                .collect::<Vec<_>>(),
             [4, 5]
         );
     }

@@ -17,7 +17,11 @@ pub(super) struct ChildEvents(Mutex<HashMap<ZnodePath, BTreeMap<Zxid, i32>>>);
 impl ChildEvents {
     pub(super) fn record(&self, directory: ZnodePath, previous_zxid: Zxid) {
         let mut events = self.0.lock();
-        let count = events.entry(directory).or_default().entry(previous_zxid).or_default();
+        let count = events
+            .entry(directory)
+            .or_default()
+            .entry(previous_zxid)
+            .or_default();
         *count = count.wrapping_add(1);
     }
 
@@ -29,19 +33,28 @@ impl ChildEvents {
     /// before any reply that reflects the change, so a stat includes exactly the events whose previous zxid is below its pzxid.
     fn take(&self, directory: &ZnodePath, from: Zxid, to: Zxid) -> i32 {
         let mut all = self.0.lock();
-        let Some(mut events) = all.remove(directory) else { return 0 };
+        let Some(mut events) = all.remove(directory) else {
+            return 0;
+        };
         let later = events.split_off(&to);
         if !later.is_empty() {
             all.insert(directory.clone(), later);
         }
-        events.range(from..).fold(0, |sum, (_, count)| sum.wrapping_add(*count))
+        events
+            .range(from..)
+            .fold(0, |sum, (_, count)| sum.wrapping_add(*count))
     }
 
     /// Counts like [`Self::take`], without removing anything.
     fn count(&self, directory: &ZnodePath, from: Zxid, to: Zxid) -> i32 {
         let all = self.0.lock();
-        let events = all.get(directory).into_iter().flat_map(|events| events.range(from..));
-        events.take_while(|(zxid, _)| **zxid < to).fold(0, |sum, (_, count)| sum.wrapping_add(*count))
+        let events = all
+            .get(directory)
+            .into_iter()
+            .flat_map(|events| events.range(from..));
+        events
+            .take_while(|(zxid, _)| **zxid < to)
+            .fold(0, |sum, (_, count)| sum.wrapping_add(*count))
     }
 
     pub(super) fn forget(&self, directory: &ZnodePath) {
@@ -87,26 +100,44 @@ impl Listings {
     ) {
         let before = before.unwrap_or_default();
         if before.cversion != after.cversion || events.has_any(path) {
-            let changes = ChildChanges { before, after, read_at: Instant::now() };
+            let changes = ChildChanges {
+                before,
+                after,
+                read_at: Instant::now(),
+            };
             self.unverified.entry(path.clone()).or_insert(changes);
         }
     }
 
     /// Compares the stats with the events, and requests a listing where they differ.
     pub(super) fn verify(&mut self, events: &ChildEvents, tree: &Tree, now: Instant) {
-        let is_ready = |_: &ZnodePath, changes: &mut ChildChanges| changes.read_at + EVENT_DELAY <= now;
+        let is_ready =
+            |_: &ZnodePath, changes: &mut ChildChanges| changes.read_at + EVENT_DELAY <= now;
         let ready: Vec<_> = self.unverified.extract_if(is_ready).collect();
 
         for (path, ChildChanges { before, after, .. }) in ready {
-            let Some(current) = tree.get(&path).filter(|znode| znode.readable()).map(|znode| *znode.stat())
+            let Some(current) = tree
+                .get(&path)
+                .filter(|znode| znode.readable())
+                .map(|znode| *znode.stat())
             else {
                 continue;
             };
 
             let reported = events.take(&path, before.pzxid, after.pzxid);
-            let missed_changes = after.cversion.wrapping_sub(before.cversion).abs_diff(reported) as usize;
+            let missed_changes = after
+                .cversion
+                .wrapping_sub(before.cversion)
+                .abs_diff(reported) as usize;
             if missed_changes > 0 || current.czxid != after.czxid {
-                self.request(path.clone(), Reason { missed_changes, needs_watch: false }, now);
+                self.request(
+                    path.clone(),
+                    Reason {
+                        missed_changes,
+                        needs_watch: false,
+                    },
+                    now,
+                );
             }
             if current.pzxid != after.pzxid {
                 self.observe(events, &path, Some(after), current);
@@ -115,11 +146,19 @@ impl Listings {
     }
 
     /// Whether a directory with this stat may have children that neither an event nor a listing has shown yet.
-    pub(super) fn may_miss_children(&self, events: &ChildEvents, path: &ZnodePath, stat: &Stat) -> bool {
+    pub(super) fn may_miss_children(
+        &self,
+        events: &ChildEvents,
+        path: &ZnodePath,
+        stat: &Stat,
+    ) -> bool {
         let lacks_events = |ChildChanges { before, .. }: &ChildChanges| {
-            events.count(path, before.pzxid, stat.pzxid) != stat.cversion.wrapping_sub(before.cversion)
+            events.count(path, before.pzxid, stat.pzxid)
+                != stat.cversion.wrapping_sub(before.cversion)
         };
-        self.reasons.get(path).is_some_and(|reason| reason.missed_changes > 0)
+        self.reasons
+            .get(path)
+            .is_some_and(|reason| reason.missed_changes > 0)
             || self.unverified.get(path).is_some_and(lacks_events)
     }
 
@@ -174,11 +213,23 @@ mod tests {
 
     /// Whether the directory is listed after its stat has counted two more changes, from zxid 10 to 20.
     fn is_listed(previous_zxids: &[i64]) -> bool {
-        let stat = |cversion, pzxid| Stat { cversion, pzxid: Zxid(pzxid), ..Stat::default() };
+        let stat = |cversion, pzxid| Stat {
+            cversion,
+            pzxid: Zxid(pzxid),
+            ..Stat::default()
+        };
         let mut tree = Tree::default();
-        tree.put(&directory(), Record { stat: stat(7, 20), ..Record::default() });
+        tree.put(
+            &directory(),
+            Record {
+                stat: stat(7, 20),
+                ..Record::default()
+            },
+        );
         let events = ChildEvents::default();
-        previous_zxids.iter().for_each(|zxid| events.record(directory(), Zxid(*zxid)));
+        previous_zxids
+            .iter()
+            .for_each(|zxid| events.record(directory(), Zxid(*zxid)));
 
         let mut listings = Listings::default();
         listings.observe(&events, &directory(), Some(stat(5, 10)), stat(7, 20));
@@ -192,8 +243,14 @@ mod tests {
         assert!(!is_listed(&[10, 19]));
         assert!(!is_listed(&[9, 10, 10, 20]));
         assert!(is_listed(&[]));
-        assert!(is_listed(&[9, 10]), "the older stat includes the first event");
-        assert!(is_listed(&[10, 20]), "the newer stat does not include the second event");
+        assert!(
+            is_listed(&[9, 10]),
+            "the older stat includes the first event"
+        );
+        assert!(
+            is_listed(&[10, 20]),
+            "the newer stat does not include the second event"
+        );
     }
 
     #[test]
@@ -201,13 +258,33 @@ mod tests {
         let (mut listings, now) = (Listings::default(), Instant::now());
         let second = Duration::from_secs(1);
         listings.pause(directory(), second, now);
-        listings.request(directory(), Reason { missed_changes: 2, needs_watch: false }, now);
-        listings.request(directory(), Reason { missed_changes: 0, needs_watch: true }, now);
+        listings.request(
+            directory(),
+            Reason {
+                missed_changes: 2,
+                needs_watch: false,
+            },
+            now,
+        );
+        listings.request(
+            directory(),
+            Reason {
+                missed_changes: 0,
+                needs_watch: true,
+            },
+            now,
+        );
 
         assert_eq!(listings.take_due(9, now), []);
         assert_eq!(
             listings.take_due(9, now + second),
-            [(directory(), Reason { missed_changes: 2, needs_watch: true })]
+            [(
+                directory(),
+                Reason {
+                    missed_changes: 2,
+                    needs_watch: true
+                }
+            )]
         );
         assert!(listings.is_empty());
     }

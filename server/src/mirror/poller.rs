@@ -51,7 +51,10 @@ impl Poller {
         }
     }
 
-    async fn poll_tree(&self, scans: &watch::Sender<Timestamp>) -> Result<std::convert::Infallible, Error> {
+    async fn poll_tree(
+        &self,
+        scans: &watch::Sender<Timestamp>,
+    ) -> Result<std::convert::Infallible, Error> {
         let mut passes = clock::ticks(TREE_INTERVAL);
         passes.reset();
         loop {
@@ -87,7 +90,9 @@ impl Poller {
             let (results, cost) = self.reader.read_in_background(&reads).await?;
             self.mark_differences(&reads, &results);
 
-            let pause = cost.max(Duration::from_secs_f64(reads.len() as f64 / znodes_per_second));
+            let pause = cost.max(Duration::from_secs_f64(
+                reads.len() as f64 / znodes_per_second,
+            ));
             sleep_until((started + pause).into()).await;
         }
     }
@@ -102,9 +107,15 @@ impl Poller {
         let mut batch = self.reader.new_batch();
         let mut reads = Vec::new();
         while let Some(path) = left_over.take().or_else(|| next_path(tree)) {
-            let Some(znode) = tree.get(&path) else { continue };
+            let Some(znode) = tree.get(&path) else {
+                continue;
+            };
             let read = self.cheapest_read(path, znode);
-            let data_bytes = if matches!(read, Read::Data(_)) { znode.stat().data_length } else { 0 };
+            let data_bytes = if matches!(read, Read::Data(_)) {
+                znode.stat().data_length
+            } else {
+                0
+            };
             if !batch.try_add_stat(read.path(), usize::try_from(data_bytes).unwrap_or_default()) {
                 *left_over = Some(read.into_path());
                 break;
@@ -119,14 +130,22 @@ impl Poller {
             return Read::Stat(path);
         }
 
-        let is_large_leaf = znode.stat().data_length > MAX_DATA_BYTES && znode.stat().num_children == 0;
-        if is_large_leaf && self.has_recursive_watch { Read::Children(path) } else { Read::Data(path) }
+        let is_large_leaf =
+            znode.stat().data_length > MAX_DATA_BYTES && znode.stat().num_children == 0;
+        if is_large_leaf && self.has_recursive_watch {
+            Read::Children(path)
+        } else {
+            Read::Data(path)
+        }
     }
 
     fn mark_differences(&self, reads: &[Read], results: &[ReadResult]) {
         let tree = &self.mirror.current().tree;
         for (read, result) in reads.iter().zip(results) {
-            if tree.get(read.path()).is_some_and(|znode| !matches_mirror(znode, result)) {
+            if tree
+                .get(read.path())
+                .is_some_and(|znode| !matches_mirror(znode, result))
+            {
                 self.reader.dirty.mark(read.path().clone());
             }
         }
@@ -137,7 +156,9 @@ fn matches_mirror(znode: &Znode, result: &ReadResult) -> bool {
     match result {
         ReadResult::Data(_, stat) => znode.readable() && stat == znode.stat(),
         ReadResult::Stat(stat) => stat == znode.stat(),
-        ReadResult::Children(names) => znode.readable() && names.is_empty() && znode.child_count() == 0,
+        ReadResult::Children(names) => {
+            znode.readable() && names.is_empty() && znode.child_count() == 0
+        }
         ReadResult::Failed(Error::NoAuth) => !znode.readable(),
         ReadResult::Failed(_) => false,
     }

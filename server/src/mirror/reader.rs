@@ -56,7 +56,11 @@ pub(super) struct Listing {
 
 impl Reader {
     pub(super) fn new(session: SessionHandle, limits: ReadLimits) -> Self {
-        let max_reads = if session.has_multi_read() { MAX_READS } else { limits.max_single_reads() };
+        let max_reads = if session.has_multi_read() {
+            MAX_READS
+        } else {
+            limits.max_single_reads()
+        };
         Self {
             session,
             dirty: DirtyPaths::default(),
@@ -64,7 +68,10 @@ impl Reader {
             limits,
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
             throttle: Mutex::new(Throttle::new(limits)),
-            sizer: Mutex::new(BatchSizer { max_reads, ..BatchSizer::default() }),
+            sizer: Mutex::new(BatchSizer {
+                max_reads,
+                ..BatchSizer::default()
+            }),
             is_throttled: AtomicBool::new(false),
             withholds_stats: AtomicBool::new(false),
         }
@@ -72,7 +79,13 @@ impl Reader {
 
     /// After [`Error::NoAuth`], the mirror drops the znode's data too.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
-        let answer = self.send(1, || self.session.data(path), |(data, _)| data.len() + STAT_BYTES).await;
+        let answer = self
+            .send(
+                1,
+                || self.session.data(path),
+                |(data, _)| data.len() + STAT_BYTES,
+            )
+            .await;
         if answer == Err(Error::NoAuth) {
             self.dirty.mark(path.clone());
         }
@@ -80,7 +93,8 @@ impl Reader {
     }
 
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
-        self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES).await
+        self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES)
+            .await
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -99,17 +113,27 @@ impl Reader {
         reads: &[Read],
     ) -> Result<(Vec<ReadResult>, Duration), Error> {
         let results = self.send_batch(reads).await?;
-        let cost = self.limits.background_time(self.count_requests(reads), answer_bytes(&results));
+        let cost = self
+            .limits
+            .background_time(self.count_requests(reads), answer_bytes(&results));
         Ok((results, cost))
     }
 
     async fn send_batch(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        self.send(self.count_requests(reads), || self.session.read(reads), |results| answer_bytes(results))
-            .await
+        self.send(
+            self.count_requests(reads),
+            || self.session.read(reads),
+            |results| answer_bytes(results),
+        )
+        .await
     }
 
     fn count_requests(&self, reads: &[Read]) -> usize {
-        if self.session.has_multi_read() { 1 } else { reads.len() }
+        if self.session.has_multi_read() {
+            1
+        } else {
+            reads.len()
+        }
     }
 
     /// Sends requests as soon as the limits allow it, and again while the server throttles them. `size` returns the size of the answer.
@@ -121,7 +145,11 @@ impl Reader {
     ) -> Result<T, Error> {
         let permits = self.throttle.lock().limits().permits();
         // The semaphore is never closed.
-        let _permits = self.in_flight.acquire_many(permits).await.map_err(|_| Error::NoAnswer)?;
+        let _permits = self
+            .in_flight
+            .acquire_many(permits)
+            .await
+            .map_err(|_| Error::NoAnswer)?;
         let due = self.throttle.lock().due();
         if let Some(due) = due {
             tokio::time::sleep_until(due.into()).await;
@@ -138,12 +166,15 @@ impl Reader {
         let sent = Instant::now();
         let attempt = || {
             request().inspect(|answer| {
-                self.is_throttled.store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
+                self.is_throttled
+                    .store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
             })
         };
         let answer = retry_throttled(attempt).await;
         let bytes = answer.as_ref().map_or(0, size);
-        self.throttle.lock().record_answer(sent, Instant::now(), requests, bytes);
+        self.throttle
+            .lock()
+            .record_answer(sent, Instant::now(), requests, bytes);
         answer
     }
 
@@ -155,7 +186,10 @@ impl Reader {
         let mut pending = VecDeque::from(paths);
         let mut znodes = Vec::new();
         while !pending.is_empty() {
-            let batch = self.sizer.lock().next_batch(self.batch_bytes(), &mut pending);
+            let batch = self
+                .sizer
+                .lock()
+                .next_batch(self.batch_bytes(), &mut pending);
             let results = self.read(&batch).await?;
             for (read, result) in batch.into_iter().zip(results) {
                 let path = read.into_path();
@@ -167,16 +201,30 @@ impl Reader {
     }
 
     /// Lists directories, and sets a child watch on those that come with `true`. The listings are in the same order.
-    pub(super) async fn list(&self, directories: Vec<(ZnodePath, bool)>) -> Result<Vec<Listing>, Error> {
-        try_join_all(directories.into_iter().map(|(path, watch)| self.list_one(path, watch))).await
+    pub(super) async fn list(
+        &self,
+        directories: Vec<(ZnodePath, bool)>,
+    ) -> Result<Vec<Listing>, Error> {
+        try_join_all(
+            directories
+                .into_iter()
+                .map(|(path, watch)| self.list_one(path, watch)),
+        )
+        .await
     }
 
     async fn list_one(&self, path: ZnodePath, with_watch: bool) -> Result<Listing, Error> {
         let request = || async {
             if with_watch {
-                self.session.watch_children(&path).await.map(|(names, watch)| (names, Some(watch)))
+                self.session
+                    .watch_children(&path)
+                    .await
+                    .map(|(names, watch)| (names, Some(watch)))
             } else {
-                self.session.children(&path).await.map(|names| (names, None))
+                self.session
+                    .children(&path)
+                    .await
+                    .map(|names| (names, None))
             }
         };
         let (names, watch) = match self.send(1, request, |(names, _)| names_bytes(names)).await {
@@ -185,8 +233,15 @@ impl Reader {
             Err(error) => return Err(error),
         };
 
-        let cost = self.limits.background_time(0, names.as_deref().map_or(0, names_bytes));
-        Ok(Listing { path, names, watch, cost })
+        let cost = self
+            .limits
+            .background_time(0, names.as_deref().map_or(0, names_bytes));
+        Ok(Listing {
+            path,
+            names,
+            watch,
+            cost,
+        })
     }
 
     pub(super) fn new_batch(&self) -> Batch {
@@ -207,13 +262,23 @@ impl Reader {
     }
 
     /// `None` if the znode is missing.
-    async fn to_record(&self, path: &ZnodePath, result: ReadResult) -> Result<Option<Record>, Error> {
+    async fn to_record(
+        &self,
+        path: &ZnodePath,
+        result: ReadResult,
+    ) -> Result<Option<Record>, Error> {
         match result {
             ReadResult::Data(data, stat) => {
                 let data = Arc::from(&data[..data.len().min(Tree::DATA_BYTES)]);
-                Ok(Some(Record { stat, data, readable: true }))
+                Ok(Some(Record {
+                    stat,
+                    data,
+                    readable: true,
+                }))
             }
-            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) | ReadResult::Stat(_) => Ok(None),
+            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) | ReadResult::Stat(_) => {
+                Ok(None)
+            }
             ReadResult::Failed(Error::NoAuth) => Box::pin(self.private_record(path)).await,
             ReadResult::Failed(error) => Err(error),
         }
@@ -222,9 +287,18 @@ impl Reader {
     /// Servers before 3.8.4 and 3.9.2 return the stat of a znode without checking its ACL.
     async fn private_record(&self, path: &ZnodePath) -> Result<Option<Record>, Error> {
         if !self.withholds_stats.load(Ordering::Relaxed) {
-            match self.send(1, || self.session.stat(path), |_| STAT_BYTES).await {
+            match self
+                .send(1, || self.session.stat(path), |_| STAT_BYTES)
+                .await
+            {
                 Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
-                stat => return Ok(stat?.map(|stat| Record { stat, data: Arc::from([]), readable: false })),
+                stat => {
+                    return Ok(stat?.map(|stat| Record {
+                        stat,
+                        data: Arc::from([]),
+                        readable: false,
+                    }));
+                }
             }
         }
         Ok(Some(Record::private(path, None, clock::now())))
@@ -289,7 +363,9 @@ impl DirtyPaths {
         if queue.paths.len() <= limit {
             return std::mem::take(&mut *queue).paths.into_iter().collect();
         }
-        std::iter::from_fn(|| queue.paths.pop_first()).take(limit).collect()
+        std::iter::from_fn(|| queue.paths.pop_first())
+            .take(limit)
+            .collect()
     }
 
     /// No path has waited since before this time. `None` without paths.
@@ -315,7 +391,11 @@ impl DirtyPaths {
     pub(super) async fn incomplete(&self) -> Error {
         let mut receiver = self.incomplete.subscribe();
         // It cannot fail: the sender is part of `self`.
-        let cause = receiver.wait_for(Option::is_some).await.ok().and_then(|cause| cause.clone());
+        let cause = receiver
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|cause| cause.clone());
         cause.unwrap_or(Error::SessionEnded)
     }
 }
@@ -363,7 +443,10 @@ pub(super) async fn scan(
                     pending.znodes.extend(tree.list(open, names));
                     known += (pending.znodes.len() - before) as u64;
                 }
-                (ReadPurpose::Children(open), ReadResult::Failed(Error::NoNode | Error::NoAuth)) => {
+                (
+                    ReadPurpose::Children(open),
+                    ReadResult::Failed(Error::NoNode | Error::NoAuth),
+                ) => {
                     drop(tree.list(open, Vec::new()));
                     reader.dirty.mark(path);
                 }
@@ -373,19 +456,29 @@ pub(super) async fn scan(
                     Some(mut record) if !record.readable => {
                         let earlier = before.get(&path);
                         if !record.stat.is_known() {
-                            record = Record::private(&path, earlier.map(Znode::record), record.stat.ctime);
+                            record = Record::private(
+                                &path,
+                                earlier.map(Znode::record),
+                                record.stat.ctime,
+                            );
                         }
                         private_parents.extend(path.parent());
 
                         // It cannot be listed, but events may have shown readable children.
-                        let names =
-                            earlier.into_iter().flat_map(Znode::children).map(|(name, _)| name.to_owned());
+                        let names = earlier
+                            .into_iter()
+                            .flat_map(Znode::children)
+                            .map(|(name, _)| name.to_owned());
                         let open = tree.open(slot, path, record);
                         pending.znodes.extend(tree.list(open, names.collect()));
                     }
                     Some(record) if record.stat.num_children > 0 => {
                         let count = record.stat.num_children as usize;
-                        pending.listings.push_back((tree.open(slot, path.clone(), record), path, count));
+                        pending.listings.push_back((
+                            tree.open(slot, path.clone(), record),
+                            path,
+                            count,
+                        ));
                     }
                     Some(record) => tree.leaf(slot, record),
                     None => tree.missing(slot),
@@ -430,8 +523,9 @@ impl PendingReads {
             reads.push(Read::Data(path));
             purposes.push(ReadPurpose::Data(slot));
         }
-        while let Some((open, path, _)) =
-            self.listings.pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
+        while let Some((open, path, _)) = self
+            .listings
+            .pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
         {
             reads.push(Read::Children(path));
             purposes.push(ReadPurpose::Children(open));
@@ -462,20 +556,35 @@ pub(super) struct Batch {
 impl Default for BatchSizer {
     fn default() -> Self {
         // The size of the znodes is not known yet, so the first batches are small.
-        Self { data_bytes: 2 * 1024, max_reads: MAX_READS }
+        Self {
+            data_bytes: 2 * 1024,
+            max_reads: MAX_READS,
+        }
     }
 }
 
 impl BatchSizer {
     fn new_batch(&self, target_bytes: usize) -> Batch {
-        let Self { data_bytes, max_reads } = *self;
-        Batch { data_bytes, max_reads, target_bytes, answer: 0, request: 0, reads: 0 }
+        let Self {
+            data_bytes,
+            max_reads,
+        } = *self;
+        Batch {
+            data_bytes,
+            max_reads,
+            target_bytes,
+            answer: 0,
+            request: 0,
+            reads: 0,
+        }
     }
 
     /// Moves paths from the front of the queue into a batch.
     fn next_batch(&self, target_bytes: usize, pending: &mut VecDeque<ZnodePath>) -> Vec<Read> {
         let mut batch = self.new_batch(target_bytes);
-        std::iter::from_fn(|| pending.pop_front_if(|path| batch.try_add_data(path))).map(Read::Data).collect()
+        std::iter::from_fn(|| pending.pop_front_if(|path| batch.try_add_data(path)))
+            .map(Read::Data)
+            .collect()
     }
 
     fn learn(&mut self, results: &[ReadResult]) {
@@ -488,7 +597,11 @@ impl BatchSizer {
         }
         if let Some(mean) = bytes.checked_div(znodes) {
             // Raise the estimate at once, and lower it slowly.
-            self.data_bytes = if mean > self.data_bytes { mean } else { (self.data_bytes + mean) / 2 };
+            self.data_bytes = if mean > self.data_bytes {
+                mean
+            } else {
+                (self.data_bytes + mean) / 2
+            };
         }
     }
 }
@@ -510,7 +623,9 @@ impl Batch {
     fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
         let answer = self.answer.saturating_add(answer_bytes);
         let request = self.request + path.as_str().len() + 16;
-        let full = answer > self.target_bytes || request > MAX_REQUEST_BYTES || self.reads == self.max_reads;
+        let full = answer > self.target_bytes
+            || request > MAX_REQUEST_BYTES
+            || self.reads == self.max_reads;
         if full && self.reads > 0 {
             return false;
         }
@@ -540,7 +655,9 @@ mod tests {
     const TARGET: usize = 512 * 1024;
 
     fn paths(count: usize) -> VecDeque<ZnodePath> {
-        (0..count).map(|n| ZnodePath::parse(&format!("/{n}")).unwrap()).collect()
+        (0..count)
+            .map(|n| ZnodePath::parse(&format!("/{n}")).unwrap())
+            .collect()
     }
 
     #[test]

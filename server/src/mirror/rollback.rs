@@ -7,7 +7,10 @@ use zooscope_protocol::Stat;
 /// writes may have raised it again by the time the console connects.
 pub(super) fn has_older_znode(before: &Tree, after: &Tree, differences: &[Difference]) -> bool {
     differences.iter().any(|Difference { path, .. }| {
-        let stats = before.get(path).zip(after.get(path)).map(|(old, new)| (old.stat(), new.stat()));
+        let stats = before
+            .get(path)
+            .zip(after.get(path))
+            .map(|(old, new)| (old.stat(), new.stat()));
         stats.is_some_and(|(old, new)| old.is_known() && new.is_known() && is_older(new, old))
     })
 }
@@ -19,7 +22,9 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
 
     // The counters wrap around.
     let has_fewer = |new: i32, old: i32| new.wrapping_sub(old) < 0;
-    new.mzxid < old.mzxid || has_fewer(new.version, old.version) || has_fewer(new.cversion, old.cversion)
+    new.mzxid < old.mzxid
+        || has_fewer(new.version, old.version)
+        || has_fewer(new.cversion, old.cversion)
 }
 
 #[cfg(test)]
@@ -30,17 +35,62 @@ mod tests {
 
     #[test]
     fn older_state_of_a_znode_is_recognised() {
-        let old = Stat { czxid: Zxid(5), mzxid: Zxid(7), version: 2, cversion: i32::MAX, ..Stat::default() };
+        let old = Stat {
+            czxid: Zxid(5),
+            mzxid: Zxid(7),
+            version: 2,
+            cversion: i32::MAX,
+            ..Stat::default()
+        };
 
         assert!(!is_older(&old, &old));
-        assert!(!is_older(&Stat { cversion: i32::MIN, ..old }, &old), "the counter has wrapped around");
         assert!(
-            !is_older(&Stat { czxid: Zxid(9), version: 0, cversion: 0, ..old }, &old),
+            !is_older(
+                &Stat {
+                    cversion: i32::MIN,
+                    ..old
+                },
+                &old
+            ),
+            "the counter has wrapped around"
+        );
+        assert!(
+            !is_older(
+                &Stat {
+                    czxid: Zxid(9),
+                    version: 0,
+                    cversion: 0,
+                    ..old
+                },
+                &old
+            ),
             "it was recreated"
         );
-        assert!(is_older(&Stat { czxid: Zxid(3), ..old }, &old));
-        assert!(is_older(&Stat { mzxid: Zxid(6), ..old }, &old));
-        assert!(is_older(&Stat { mzxid: Zxid(1 << 32), version: 1, ..old }, &old), "written in a new epoch");
+        assert!(is_older(
+            &Stat {
+                czxid: Zxid(3),
+                ..old
+            },
+            &old
+        ));
+        assert!(is_older(
+            &Stat {
+                mzxid: Zxid(6),
+                ..old
+            },
+            &old
+        ));
+        assert!(
+            is_older(
+                &Stat {
+                    mzxid: Zxid(1 << 32),
+                    version: 1,
+                    ..old
+                },
+                &old
+            ),
+            "written in a new epoch"
+        );
         assert!(is_older(&Stat { cversion: 8, ..old }, &old));
     }
 }

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_model::{Declarations, Record, Revision, SessionReport, Thresholds, Tree, Znode};
 use zooscope_protocol::{
-    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
+    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use super::{Journal, Reader, ValueHistory};
@@ -89,8 +90,19 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
     };
-    let mirror = Mirror { state: Arc::new(state), revisions };
-    (Writer { mirror: mirror.clone(), tree, packing: PackingPolicy::default(), info }, mirror)
+    let mirror = Mirror {
+        state: Arc::new(state),
+        revisions,
+    };
+    (
+        Writer {
+            mirror: mirror.clone(),
+            tree,
+            packing: PackingPolicy::default(),
+            info,
+        },
+        mirror,
+    )
 }
 
 impl Mirror {
@@ -99,7 +111,11 @@ impl Mirror {
     }
 
     /// Waits until a revision satisfies the condition or the time is up, and returns the newest revision in both cases.
-    pub async fn wait_for(&self, timeout: Duration, condition: impl Fn(&Revision) -> bool) -> Arc<Revision> {
+    pub async fn wait_for(
+        &self,
+        timeout: Duration,
+        condition: impl Fn(&Revision) -> bool,
+    ) -> Arc<Revision> {
         let mut revisions = self.revisions.clone();
         let waiting = revisions.wait_for(|revision| condition(revision));
         match tokio::time::timeout(timeout, waiting).await {
@@ -134,13 +150,24 @@ impl Mirror {
             znodes: revision.tree.len(),
             is_connected: self.session().is_some(),
             is_live: revision.info.status.allows_actions(),
-            stale_ms: self.state.last_answer.lock().map(|at| at.millis_until(clock::now())),
-            scan_ms: self.state.scan_duration.lock().map(|duration| duration.as_millis() as u64),
+            stale_ms: self
+                .state
+                .last_answer
+                .lock()
+                .map(|at| at.millis_until(clock::now())),
+            scan_ms: self
+                .state
+                .scan_duration
+                .lock()
+                .map(|duration| duration.as_millis() as u64),
         }
     }
 
     pub fn changes(&self) -> ChangeReceiver {
-        ChangeReceiver { mirror: self.clone(), events: self.journal().newest() }
+        ChangeReceiver {
+            mirror: self.clone(),
+            events: self.journal().newest(),
+        }
     }
 
     /// Records that the tree was up to date `lag` ago.
@@ -159,11 +186,24 @@ impl Mirror {
         let acl = session.acl(path).await.ok();
         let (data, stat, readable) = match session.data(path).await {
             Ok((data, stat)) => (Bytes(data), stat, true),
-            Err(Error::NoAuth) => (Bytes(Vec::new()), self.private_stat(&reader, path).await?, false),
+            Err(Error::NoAuth) => (
+                Bytes(Vec::new()),
+                self.private_stat(&reader, path).await?,
+                false,
+            ),
             Err(error) => return Err(error),
         };
         let path = path.clone();
-        Ok(Node { path, stat, readable, data, truncated: false, acl, recipe: None, part_of: None })
+        Ok(Node {
+            path,
+            stat,
+            readable,
+            data,
+            truncated: false,
+            acl,
+            recipe: None,
+            part_of: None,
+        })
     }
 
     /// The stat of a znode that the console may not read. Returns only when the mirror has dropped its data, or after a second.
@@ -172,13 +212,20 @@ impl Mirror {
         if has_data(&self.current()) {
             reader.dirty.mark(path.clone());
         }
-        let revision = self.wait_for(Duration::from_secs(1), |revision| !has_data(revision)).await;
+        let revision = self
+            .wait_for(Duration::from_secs(1), |revision| !has_data(revision))
+            .await;
 
         match reader.session.stat(path).await {
             Err(Error::NoAuth) => {
-                let known = revision.tree.get(path).filter(|znode| !znode.stat().is_known());
-                Ok(known
-                    .map_or_else(|| Record::private(path, None, clock::now()).stat, |znode| *znode.stat()))
+                let known = revision
+                    .tree
+                    .get(path)
+                    .filter(|znode| !znode.stat().is_known());
+                Ok(known.map_or_else(
+                    || Record::private(path, None, clock::now()).stat,
+                    |znode| *znode.stat(),
+                ))
             }
             stat => stat?.ok_or(Error::NoNode),
         }
@@ -194,7 +241,10 @@ impl Mirror {
 
     /// Whether the revision has this znode, and not another one that was created at the same path.
     pub fn contains(revision: &Revision, path: &ZnodePath, czxid: Zxid) -> bool {
-        revision.tree.get(path).is_some_and(|znode| znode.stat().czxid == czxid)
+        revision
+            .tree
+            .get(path)
+            .is_some_and(|znode| znode.stat().czxid == czxid)
     }
 
     /// Recognizes locks and queues by these declared recipes from now on.
@@ -214,7 +264,9 @@ impl Mirror {
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
         let _publishing = self.state.publishing.lock();
         let newest = self.current();
-        let Some(next) = next(&newest).map(Arc::new) else { return newest };
+        let Some(next) = next(&newest).map(Arc::new) else {
+            return newest;
+        };
         self.state.revisions.send_replace(next.clone());
         if let Some(recorder) = self.state.recorder.get() {
             recorder.try_send(next.clone()).ok();
@@ -269,13 +321,16 @@ impl Writer {
         if before.info.status != ClusterStatus::Scanning {
             self.mirror.state.values.record(&before.tree, &tree);
         }
-        let published = self.mirror.publish(|newest| Some(newest.next(tree, info, clock::now())));
+        let published = self
+            .mirror
+            .publish(|newest| Some(newest.next(tree, info, clock::now())));
         self.info.znodes = published.info.znodes;
     }
 
     pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
         self.mirror.publish(|newest| {
-            (*newest.session_report != *report).then(|| newest.with_session_report(report, clock::now()))
+            (*newest.session_report != *report)
+                .then(|| newest.with_session_report(report, clock::now()))
         });
     }
 
@@ -298,8 +353,13 @@ impl PackingPolicy {
     const SHRINK_FACTOR: u64 = 4;
 
     fn is_due(&mut self, znodes: u64) -> bool {
-        let due = self.max_znodes >= Self::MIN_ZNODES && znodes < self.max_znodes / Self::SHRINK_FACTOR;
-        self.max_znodes = if due { znodes } else { self.max_znodes.max(znodes) };
+        let due =
+            self.max_znodes >= Self::MIN_ZNODES && znodes < self.max_znodes / Self::SHRINK_FACTOR;
+        self.max_znodes = if due {
+            znodes
+        } else {
+            self.max_znodes.max(znodes)
+        };
         due
     }
 }
@@ -322,30 +382,54 @@ mod tests {
 
     #[test]
     fn first_scan_records_no_earlier_values() {
-        let flags = Flags { zookeeper: vec!["localhost:2181".to_owned()], ..Flags::default() };
+        let flags = Flags {
+            zookeeper: vec!["localhost:2181".to_owned()],
+            ..Flags::default()
+        };
         let config = Config::load_for_reading(&flags).unwrap();
         let (mut writer, mirror) = create(&config.clusters[0], &config.limits, config.thresholds);
         let path = ZnodePath::parse("/a").unwrap();
-        for (version, status) in
-            (0..).zip([ClusterStatus::Scanning, ClusterStatus::Live, ClusterStatus::Live])
-        {
-            let stat = Stat { version, ..Stat::default() };
-            writer.tree.put(&path, Record { stat, data: Arc::default(), readable: true });
+        for (version, status) in (0..).zip([
+            ClusterStatus::Scanning,
+            ClusterStatus::Live,
+            ClusterStatus::Live,
+        ]) {
+            let stat = Stat {
+                version,
+                ..Stat::default()
+            };
+            writer.tree.put(
+                &path,
+                Record {
+                    stat,
+                    data: Arc::default(),
+                    readable: true,
+                },
+            );
             writer.info.status = status;
             writer.publish();
         }
-        let versions: Vec<_> = mirror.values().get(&path).iter().map(|value| value.stat.version).collect();
+        let versions: Vec<_> = mirror
+            .values()
+            .get(&path)
+            .iter()
+            .map(|value| value.stat.version)
+            .collect();
         assert_eq!(versions, [1], "the scan replaced version 0");
     }
 
     #[test]
     fn tree_is_packed_after_it_shrank_to_a_quarter() {
         let mut packing = PackingPolicy::default();
-        let due = [10, 1, 400_000, 100_000, 99_999, 99_999, 30_000, 24_999, 24_998, 6_000, 1]
-            .map(|znodes| packing.is_due(znodes));
+        let due = [
+            10, 1, 400_000, 100_000, 99_999, 99_999, 30_000, 24_999, 24_998, 6_000, 1,
+        ]
+        .map(|znodes| packing.is_due(znodes));
         assert_eq!(
             due,
-            [false, false, false, false, true, false, false, false, true, false, false],
+            [
+                false, false, false, false, true, false, false, false, true, false, false
+            ],
             "small trees are never packed, large ones once for each time they shrink"
         );
     }

@@ -46,8 +46,11 @@ impl ReadLimits {
     const MIN_ADAPTIVE_BATCH_BYTES: usize = 32 * 1024;
     /// From this rate on there is no limit.
     const UNLIMITED: f64 = 10_000.0;
-    const NONE: Self =
-        Self { requests_per_second: f64::INFINITY, bytes_per_second: f64::INFINITY, adaptive: false };
+    const NONE: Self = Self {
+        requests_per_second: f64::INFINITY,
+        bytes_per_second: f64::INFINITY,
+        adaptive: false,
+    };
 
     pub(super) fn new(cluster: &Cluster) -> Self {
         let requests_per_second = f64::from(cluster.requests_per_second.get());
@@ -64,7 +67,11 @@ impl ReadLimits {
         if self.requests_per_second >= Self::UNLIMITED {
             return max;
         }
-        let min = if self.adaptive { Self::MIN_ADAPTIVE_BATCH_BYTES } else { min };
+        let min = if self.adaptive {
+            Self::MIN_ADAPTIVE_BATCH_BYTES
+        } else {
+            min
+        };
         ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
     }
 
@@ -77,13 +84,18 @@ impl ReadLimits {
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
         /// Each of the two pollers and each large directory gets this much. Changes have the rest.
         const SHARE: f64 = 0.25;
-        let seconds = (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
+        let seconds =
+            (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
         Duration::from_secs_f64(seconds / SHARE)
     }
 
     /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
     pub(super) fn permits(&self) -> u32 {
-        if self.requests_per_second >= Self::UNLIMITED { 1 } else { MAX_REQUESTS_IN_FLIGHT as u32 }
+        if self.requests_per_second >= Self::UNLIMITED {
+            1
+        } else {
+            MAX_REQUESTS_IN_FLIGHT as u32
+        }
     }
 }
 
@@ -101,7 +113,8 @@ impl Throttle {
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
     /// The time between two counts starts at the first value and doubles up to the second.
-    const COUNT_INTERVALS: (Duration, Duration) = (Duration::from_millis(40), Duration::from_millis(250));
+    const COUNT_INTERVALS: (Duration, Duration) =
+        (Duration::from_millis(40), Duration::from_millis(250));
     /// With fewer requests of other clients per second, the limits don't apply. A thousand idle sessions send as many heartbeats.
     const MAX_OTHER_REQUESTS: f64 = 100.0;
 
@@ -120,7 +133,11 @@ impl Throttle {
 
     /// The limits that apply now.
     pub(super) fn limits(&self) -> ReadLimits {
-        if self.is_only_client { ReadLimits::NONE } else { self.limits }
+        if self.is_only_client {
+            ReadLimits::NONE
+        } else {
+            self.limits
+        }
     }
 
     /// When the next request may be sent; `None` if immediately.
@@ -139,7 +156,11 @@ impl Throttle {
         let idle = self.idle_latency.map_or(latency, |idle| idle.min(latency));
         self.idle_latency = Some(idle);
         let is_slow = latency > idle.mul_f64(Self::SLOW_PROBE_FACTOR) + Self::SLOW_PROBE_MARGIN;
-        let step = if is_slow { Self::LOAD_INCREASE } else { -Self::LOAD_DECREASE };
+        let step = if is_slow {
+            Self::LOAD_INCREASE
+        } else {
+            -Self::LOAD_DECREASE
+        };
         self.load = (self.load + step).clamp(0.0, 1.0);
     }
 
@@ -150,14 +171,21 @@ impl Throttle {
 
     /// `count` is `None` if the server did not report it.
     pub(super) fn record_count(&mut self, now: Instant, count: Option<i64>) {
-        let Some(count) = count else { return self.stop_counting() };
+        let Some(count) = count else {
+            return self.stop_counting();
+        };
         let (min, max) = Self::COUNT_INTERVALS;
-        let doubled = self.last_count.map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
+        let doubled = self
+            .last_count
+            .map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
         self.count_due = Some(now + doubled.clamp(min, max));
-        self.is_only_client = self.last_count.replace((now, count)).is_some_and(|(at, before)| {
-            let seconds = now.saturating_duration_since(at).as_secs_f64();
-            (count.wrapping_sub(before) as f64) < Self::MAX_OTHER_REQUESTS * seconds
-        });
+        self.is_only_client = self
+            .last_count
+            .replace((now, count))
+            .is_some_and(|(at, before)| {
+                let seconds = now.saturating_duration_since(at).as_secs_f64();
+                (count.wrapping_sub(before) as f64) < Self::MAX_OTHER_REQUESTS * seconds
+            });
     }
 
     /// Applies the configured limits from now on.
@@ -166,9 +194,19 @@ impl Throttle {
     }
 
     /// `requests` is more than 1 if a batch was sent as single reads.
-    pub(super) fn record_answer(&mut self, sent: Instant, now: Instant, requests: usize, bytes: usize) {
+    pub(super) fn record_answer(
+        &mut self,
+        sent: Instant,
+        now: Instant,
+        requests: usize,
+        bytes: usize,
+    ) {
         self.bytes_since_probe = self.bytes_since_probe.saturating_add(bytes);
-        let ReadLimits { requests_per_second, bytes_per_second, adaptive } = self.limits();
+        let ReadLimits {
+            requests_per_second,
+            bytes_per_second,
+            adaptive,
+        } = self.limits();
         let interval = 1.0 / requests_per_second;
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
         if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
@@ -177,7 +215,9 @@ impl Throttle {
             let gain = spacing - shortest.as_secs_f64();
             spacing -= gain.max(0.0) * (1.0 - self.load);
         }
-        let earliest = sent.checked_sub(Duration::from_secs_f64(interval * (Self::BURST_REQUESTS - 1.0)));
+        let earliest = sent.checked_sub(Duration::from_secs_f64(
+            interval * (Self::BURST_REQUESTS - 1.0),
+        ));
         self.due = Some(self.due.max(earliest).unwrap_or(sent) + Duration::from_secs_f64(spacing));
     }
 }
@@ -186,8 +226,11 @@ impl Throttle {
 mod tests {
     use super::*;
 
-    const LIMITS: ReadLimits =
-        ReadLimits { requests_per_second: 500.0, bytes_per_second: 16.0 * 1024.0 * 1024.0, adaptive: true };
+    const LIMITS: ReadLimits = ReadLimits {
+        requests_per_second: 500.0,
+        bytes_per_second: 16.0 * 1024.0 * 1024.0,
+        adaptive: true,
+    };
     const BATCH_BYTES: usize = 128 * 1024;
 
     /// A simulated server that answers within 200 µs and needs 1 ms for 128 KiB.
@@ -198,12 +241,20 @@ mod tests {
 
     impl SimulatedServer {
         fn new() -> Self {
-            Self { now: Instant::now(), requests: 0 }
+            Self {
+                now: Instant::now(),
+                requests: 0,
+            }
         }
 
         /// Reads for this long, and returns the rate as a multiple of the configured one. `queue` is how long a request waits for
         /// those of other clients, by its number.
-        fn read(&mut self, throttle: &mut Throttle, span: Duration, queue: impl Fn(u32) -> Duration) -> f64 {
+        fn read(
+            &mut self,
+            throttle: &mut Throttle,
+            span: Duration,
+            queue: impl Fn(u32) -> Duration,
+        ) -> f64 {
             let (start, mut read) = (self.now, 0);
             while self.now < start + span {
                 self.now = throttle.due().map_or(self.now, |due| due.max(self.now));
@@ -238,7 +289,11 @@ mod tests {
     }
 
     fn garbage_collections(request: u32) -> Duration {
-        if hash(request).is_multiple_of(10) { Duration::from_millis(3) } else { Duration::ZERO }
+        if hash(request).is_multiple_of(10) {
+            Duration::from_millis(3)
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn hash(request: u32) -> u32 {
@@ -283,7 +338,10 @@ mod tests {
 
     #[test]
     fn fixed_rate_is_never_exceeded() {
-        let limits = ReadLimits { adaptive: false, ..LIMITS };
+        let limits = ReadLimits {
+            adaptive: false,
+            ..LIMITS
+        };
         let rate = SimulatedServer::new().read(&mut Throttle::new(limits), SECOND, idle);
         assert!((0.95..1.02).contains(&rate), "{rate}");
     }
@@ -295,10 +353,19 @@ mod tests {
             throttle.record_count(start + Duration::from_millis(millis), count);
             throttle.limits().permits() == 1
         };
-        assert!(!is_unlimited_after(0, Some(1_000)), "a rate needs two counts");
+        assert!(
+            !is_unlimited_after(0, Some(1_000)),
+            "a rate needs two counts"
+        );
         assert!(is_unlimited_after(100, Some(1_005)));
-        assert!(!is_unlimited_after(350, Some(1_130)), "500 requests a second");
-        assert!(is_unlimited_after(600, Some(1_128)), "own requests may be counted a little late");
+        assert!(
+            !is_unlimited_after(350, Some(1_130)),
+            "500 requests a second"
+        );
+        assert!(
+            is_unlimited_after(600, Some(1_128)),
+            "own requests may be counted a little late"
+        );
         assert!(!is_unlimited_after(850, None));
         assert!(!throttle.needs_count(start + SECOND * 10));
     }
@@ -328,7 +395,12 @@ mod tests {
     fn batch_size_follows_from_the_rates_within_bounds() {
         let batch_bytes = |requests_per_second, kib| {
             let bytes_per_second = f64::from(kib) * 1_024.0;
-            ReadLimits { requests_per_second, bytes_per_second, adaptive: false }.batch_bytes()
+            ReadLimits {
+                requests_per_second,
+                bytes_per_second,
+                adaptive: false,
+            }
+            .batch_bytes()
         };
         assert_eq!(batch_bytes(500.0, 16_384), 33_554);
         assert_eq!(batch_bytes(500.0, 1), 16 * 1024);

@@ -132,7 +132,9 @@ impl<'a> Updater<'a> {
         // During a long scan, locks may have changed without an event.
         if self.lag() > MAX_LAG {
             let paths = self.writer.mirror.current().coordination_paths();
-            paths.into_iter().for_each(|path| self.reader.dirty.mark(path));
+            paths
+                .into_iter()
+                .for_each(|path| self.reader.dirty.mark(path));
         }
         if !self.private_parents.is_empty() {
             self.session_info.request_owners();
@@ -144,7 +146,10 @@ impl<'a> Updater<'a> {
             has_recursive_watch: self.writer.info.fallback.is_none(),
         };
         let (sender, scans) = watch::channel(Timestamp::default());
-        (AbortOnDropHandle::new(tokio::spawn(poller.run(sender))), scans)
+        (
+            AbortOnDropHandle::new(tokio::spawn(poller.run(sender))),
+            scans,
+        )
     }
 
     /// Starts to read the znodes or the listings, whichever have waited longer.
@@ -164,9 +169,18 @@ impl<'a> Updater<'a> {
             let needs_watch = reason.needs_watch || self.child_watches.contains_key(&path);
             ((path, needs_watch), reason)
         };
-        let (directories, reasons) =
-            self.listings.take_due(MAX_LISTINGS_AT_ONCE, now).into_iter().map(with_watch).unzip();
-        Some(reader.list(directories).map_ok(|listings| Answer::Listings(reasons, listings)).boxed())
+        let (directories, reasons) = self
+            .listings
+            .take_due(MAX_LISTINGS_AT_ONCE, now)
+            .into_iter()
+            .map(with_watch)
+            .unzip();
+        Some(
+            reader
+                .list(directories)
+                .map_ok(|listings| Answer::Listings(reasons, listings))
+                .boxed(),
+        )
     }
 
     /// Publishes an answer as one revision.
@@ -218,17 +232,24 @@ impl<'a> Updater<'a> {
 
     /// Leaves a new member to a listing if a private one may be ahead of it. Otherwise a waiter could seem to hold its lock.
     fn postpone_member(&mut self, path: &ZnodePath) -> bool {
-        let Some(parent) = path.parent() else { return false };
+        let Some(parent) = path.parent() else {
+            return false;
+        };
         let is_incomplete = self.writer.tree.get(&parent).is_some_and(|directory| {
             directory.child_count() <= MAX_SMALL_DIRECTORY
                 && directory.readable()
                 && directory.child(path.name()).is_none()
-                && self.listings.may_miss_children(&self.reader.child_events, &parent, directory.stat())
+                && self.listings.may_miss_children(
+                    &self.reader.child_events,
+                    &parent,
+                    directory.stat(),
+                )
         });
 
         let is_postponed = is_incomplete && has_unique_name(path);
         if is_postponed {
-            self.listings.request(parent, Reason::default(), Instant::now());
+            self.listings
+                .request(parent, Reason::default(), Instant::now());
         }
         is_postponed
     }
@@ -243,14 +264,22 @@ impl<'a> Updater<'a> {
         }
 
         // A new sibling of a lock may become one.
-        let is_beside_lock = path.parent().is_some_and(|parent| self.child_watches.contains_key(&parent));
-        let is_new_directory =
-            (before.is_none() || is_recreated) && after.owner().is_none() && !has_unique_name(&path);
+        let is_beside_lock = path
+            .parent()
+            .is_some_and(|parent| self.child_watches.contains_key(&parent));
+        let is_new_directory = (before.is_none() || is_recreated)
+            && after.owner().is_none()
+            && !has_unique_name(&path);
         if self.writer.info.fallback.is_some() && is_beside_lock && is_new_directory {
             self.request_watch(path.clone());
         }
 
-        self.listings.observe(&self.reader.child_events, &path, before.filter(|_| !is_recreated), after);
+        self.listings.observe(
+            &self.reader.child_events,
+            &path,
+            before.filter(|_| !is_recreated),
+            after,
+        );
         self.put(path, record)
     }
 
@@ -274,7 +303,12 @@ impl<'a> Updater<'a> {
     }
 
     fn mark_children(&self, path: &ZnodePath) {
-        let children = self.writer.tree.get(path).into_iter().flat_map(Znode::children);
+        let children = self
+            .writer
+            .tree
+            .get(path)
+            .into_iter()
+            .flat_map(Znode::children);
         children
             .filter_map(|(name, _)| path.child(name).ok())
             .for_each(|child| self.reader.dirty.mark(child));
@@ -282,9 +316,17 @@ impl<'a> Updater<'a> {
 
     /// In a recreated directory the numbers start again, so a private child cannot be told from an earlier one.
     fn remove_private_children(&mut self, path: &ZnodePath) {
-        let children = self.writer.tree.get(path).into_iter().flat_map(Znode::children);
+        let children = self
+            .writer
+            .tree
+            .get(path)
+            .into_iter()
+            .flat_map(Znode::children);
         let private = children.filter(|(_, child)| !child.stat().is_known());
-        for child in private.filter_map(|(name, _)| path.child(name).ok()).collect::<Vec<_>>() {
+        for child in private
+            .filter_map(|(name, _)| path.child(name).ok())
+            .collect::<Vec<_>>()
+        {
             self.writer.tree.remove(&child);
         }
     }
@@ -295,44 +337,77 @@ impl<'a> Updater<'a> {
             PutResult::Unchanged => false,
             PutResult::Orphan => {
                 // The parent has just been created or deleted: read both again.
-                path.parent().into_iter().chain([path]).for_each(|path| self.reader.dirty.mark(path));
+                path.parent()
+                    .into_iter()
+                    .chain([path])
+                    .for_each(|path| self.reader.dirty.mark(path));
                 false
             }
         }
     }
 
     /// Marks the children that may differ.
-    fn apply_listing(&mut self, reason: Reason, Listing { path, names, watch, cost }: Listing) {
+    fn apply_listing(
+        &mut self,
+        reason: Reason,
+        Listing {
+            path,
+            names,
+            watch,
+            cost,
+        }: Listing,
+    ) {
         let dirty = &self.reader.dirty;
         self.listings.pause(path.clone(), cost, Instant::now());
         if let Some(watch) = watch {
-            self.child_watches.insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
+            self.child_watches
+                .insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
         }
         let (Some(names), Some(directory)) = (names, self.writer.tree.get(&path)) else {
             return dirty.mark(path);
         };
 
         let listed: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        let created = listed.iter().copied().filter(|name| directory.child(name).is_none());
-        let deleted = directory.children().map(|(name, _)| name).filter(|name| !listed.contains(name));
-        let different: Vec<ZnodePath> =
-            created.chain(deleted).filter_map(|name| path.child(name).ok()).collect();
+        let created = listed
+            .iter()
+            .copied()
+            .filter(|name| directory.child(name).is_none());
+        let deleted = directory
+            .children()
+            .map(|(name, _)| name)
+            .filter(|name| !listed.contains(name));
+        let different: Vec<ZnodePath> = created
+            .chain(deleted)
+            .filter_map(|name| path.child(name).ok())
+            .collect();
 
         // A listing does not show a child that was deleted and created again, which takes two changes.
         if reason.missed_changes >= different.len() + 2 && listed.len() <= MAX_SMALL_DIRECTORY {
             let children = listed.iter().filter_map(|name| path.child(name).ok());
-            children.filter(|child| !has_unique_name(child)).for_each(|child| dirty.mark(child));
+            children
+                .filter(|child| !has_unique_name(child))
+                .for_each(|child| dirty.mark(child));
             self.needs_owners |= self.private_parents.contains(&path);
         }
         if !different.is_empty() {
             self.listed.extend(different.iter().cloned());
-            different.into_iter().chain([path]).for_each(|path| dirty.mark(path));
+            different
+                .into_iter()
+                .chain([path])
+                .for_each(|path| dirty.mark(path));
         }
     }
 
     fn request_watch(&mut self, directory: ZnodePath) {
         if !self.child_watches.contains_key(&directory) {
-            self.listings.request(directory, Reason { needs_watch: true, missed_changes: 0 }, Instant::now());
+            self.listings.request(
+                directory,
+                Reason {
+                    needs_watch: true,
+                    missed_changes: 0,
+                },
+                Instant::now(),
+            );
         }
     }
 
@@ -375,13 +450,19 @@ impl<'a> Updater<'a> {
             // An older report may be about an earlier znode with this name.
             let is_current =
                 |record: &&Record| has_unique_name(path) || report.owners_at >= record.stat.ctime;
-            let Some(known) = known.filter(|record| !record.stat.is_known()).filter(is_current) else {
+            let Some(known) = known
+                .filter(|record| !record.stat.is_known())
+                .filter(is_current)
+            else {
                 continue;
             };
 
             let is_replaced = known.stat.owner().is_some_and(|known| known != *owner);
-            let mut record =
-                if is_replaced { Record::private(path, None, report.owners_at) } else { known.clone() };
+            let mut record = if is_replaced {
+                Record::private(path, None, report.owners_at)
+            } else {
+                known.clone()
+            };
             record.stat.ephemeral_owner = owner.0;
             changed |= self.writer.tree.put(path, record) == PutResult::Changed;
         }
@@ -392,15 +473,22 @@ impl<'a> Updater<'a> {
     }
 
     fn tick(&mut self) {
-        let has_private_child = |directory: &Znode| directory.children().any(|(_, child)| !child.readable());
-        self.private_parents.retain(|path| self.writer.tree.get(path).is_some_and(has_private_child));
+        let has_private_child =
+            |directory: &Znode| directory.children().any(|(_, child)| !child.readable());
+        self.private_parents
+            .retain(|path| self.writer.tree.get(path).is_some_and(has_private_child));
         self.renew_child_watches();
 
         let before = self.writer.info.clone();
         let info = &mut self.writer.info;
         info.has_private_znodes = !self.private_parents.is_empty();
-        info.rollback.take_if(|rollback| rollback.at.millis_until(clock::now()) > ROLLBACK_NOTICE_MS);
-        if *info == before { self.writer.tick() } else { self.writer.publish() }
+        info.rollback
+            .take_if(|rollback| rollback.at.millis_until(clock::now()) > ROLLBACK_NOTICE_MS);
+        if *info == before {
+            self.writer.tick()
+        } else {
+            self.writer.publish()
+        }
     }
 
     fn record_scan(&mut self, started: Timestamp) {
@@ -419,15 +507,27 @@ impl<'a> Updater<'a> {
     /// How long the oldest change that is not in the tree has been known.
     fn lag(&self) -> Duration {
         let scan_started = self.scan.map(|(started, _)| started);
-        let pending =
-            [scan_started, self.reading_since, self.reader.dirty.since(), self.listings.first_due()];
-        pending.into_iter().flatten().min().map_or(Duration::ZERO, |since| since.elapsed())
+        let pending = [
+            scan_started,
+            self.reading_since,
+            self.reader.dirty.since(),
+            self.listings.first_due(),
+        ];
+        pending
+            .into_iter()
+            .flatten()
+            .min()
+            .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn update_status(&mut self) {
         // A busy tree is never idle, but `lag` then covers the changes that are left.
         let is_idle = self.reading_since.is_none() && self.listings.is_empty();
-        if self.scan.take_if(|(_, ended)| is_idle || ended.elapsed() > MAX_LAG / 4).is_some() {
+        if self
+            .scan
+            .take_if(|(_, ended)| is_idle || ended.elapsed() > MAX_LAG / 4)
+            .is_some()
+        {
             self.record_answer();
         }
 
@@ -443,12 +543,18 @@ impl<'a> Updater<'a> {
                 "The tree changes faster than the console may read it; catching up."
             }
             Health::Healthy => {
-                let is_read_only = self.reader.session.connection_state() == ConnectionState::ReadOnly;
-                let status = if is_read_only { ClusterStatus::ReadOnly } else { ClusterStatus::Live };
+                let is_read_only =
+                    self.reader.session.connection_state() == ConnectionState::ReadOnly;
+                let status = if is_read_only {
+                    ClusterStatus::ReadOnly
+                } else {
+                    ClusterStatus::Live
+                };
                 return self.writer.set_status(status, None);
             }
         };
-        self.writer.set_status(ClusterStatus::Stale, Some(cause.to_owned()));
+        self.writer
+            .set_status(ClusterStatus::Stale, Some(cause.to_owned()));
     }
 }
 

@@ -29,7 +29,10 @@ fn memory_bytes(path: &ZnodePath, value: &Record) -> usize {
 
 impl ValueHistory {
     pub(super) fn new(max_bytes: usize) -> Self {
-        Self { max_bytes, values: Mutex::default() }
+        Self {
+            max_bytes,
+            values: Mutex::default(),
+        }
     }
 
     /// Records the values that differ between two trees.
@@ -46,10 +49,18 @@ impl ValueHistory {
                 continue;
             }
 
-            let Some(old) = before.get(&path).map(Znode::record).filter(|old| old.readable) else { continue };
+            let Some(old) = before
+                .get(&path)
+                .map(Znode::record)
+                .filter(|old| old.readable)
+            else {
+                continue;
+            };
             let is_needed = match after.get(&path) {
                 // Another znode may have been created at the same path.
-                Some(new) => old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version,
+                Some(new) => {
+                    old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version
+                }
                 None => values.by_path.contains_key(&path),
             };
             if is_needed {
@@ -58,7 +69,9 @@ impl ValueHistory {
         }
 
         if has_forgotten {
-            let Values { by_path, oldest, .. } = &mut *self.values.lock();
+            let Values {
+                by_path, oldest, ..
+            } = &mut *self.values.lock();
             oldest.retain(|path| by_path.contains_key(path));
         }
     }
@@ -66,26 +79,40 @@ impl ValueHistory {
     /// The earlier values of a znode, the newest first.
     pub fn get(&self, path: &ZnodePath) -> Vec<Record> {
         let values = self.values.lock();
-        values.by_path.get(path).map(|values| values.iter().rev().cloned().collect()).unwrap_or_default()
+        values
+            .by_path
+            .get(path)
+            .map(|values| values.iter().rev().cloned().collect())
+            .unwrap_or_default()
     }
 }
 
 impl Values {
     /// Returns whether the znode had values. Its path stays in `oldest`.
     fn forget(&mut self, path: &ZnodePath) -> bool {
-        let Some(values) = self.by_path.remove(path) else { return false };
-        self.bytes -= values.iter().map(|value| memory_bytes(path, value)).sum::<usize>();
+        let Some(values) = self.by_path.remove(path) else {
+            return false;
+        };
+        self.bytes -= values
+            .iter()
+            .map(|value| memory_bytes(path, value))
+            .sum::<usize>();
         true
     }
 
     fn add(&mut self, path: ZnodePath, value: Record, max_bytes: usize) {
         self.bytes += memory_bytes(&path, &value);
-        self.by_path.entry(path.clone()).or_default().push_back(value);
+        self.by_path
+            .entry(path.clone())
+            .or_default()
+            .push_back(value);
         self.oldest.push_back(path);
         while self.bytes > max_bytes
             && let Some(path) = self.oldest.pop_front()
         {
-            let Some(values) = self.by_path.get_mut(&path) else { continue };
+            let Some(values) = self.by_path.get_mut(&path) else {
+                continue;
+            };
             if let Some(value) = values.pop_front() {
                 self.bytes -= memory_bytes(&path, &value);
             }
@@ -108,13 +135,28 @@ mod tests {
 
     fn with_znode(tree: &Tree, znode: &str, czxid: i64, version: i32, data: &[u8]) -> Tree {
         let mut tree = tree.clone();
-        let stat = Stat { czxid: Zxid(czxid), version, ..Stat::default() };
-        tree.put(&path(znode), Record { stat, data: data.into(), readable: true });
+        let stat = Stat {
+            czxid: Zxid(czxid),
+            version,
+            ..Stat::default()
+        };
+        tree.put(
+            &path(znode),
+            Record {
+                stat,
+                data: data.into(),
+                readable: true,
+            },
+        );
         tree
     }
 
     fn versions(history: &ValueHistory, znode: &str) -> Vec<i32> {
-        history.get(&path(znode)).iter().map(|value| value.stat.version).collect()
+        history
+            .get(&path(znode))
+            .iter()
+            .map(|value| value.stat.version)
+            .collect()
     }
 
     #[test]
@@ -128,14 +170,24 @@ mod tests {
         for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
             history.record(before, after);
         }
-        assert_eq!(versions(&history, "/a"), [1, 0], "the newest first, without the deleted znode");
+        assert_eq!(
+            versions(&history, "/a"),
+            [1, 0],
+            "the newest first, without the deleted znode"
+        );
         assert_eq!(&*history.get(&path("/a"))[0].data, b"two");
     }
 
     #[test]
     fn last_value_is_recorded_if_znode_was_changed() {
         let history = ValueHistory::new(10_000);
-        let first = with_znode(&with_znode(&Tree::default(), "/a", 1, 0, b"one"), "/b", 2, 0, b"one");
+        let first = with_znode(
+            &with_znode(&Tree::default(), "/a", 1, 0, b"one"),
+            "/b",
+            2,
+            0,
+            b"one",
+        );
         let second = with_znode(&first, "/a", 1, 1, b"two");
         history.record(&first, &second);
         history.record(&second, &Tree::default());
@@ -148,12 +200,20 @@ mod tests {
         let history = ValueHistory::new(10_000);
         let paths = ["/a", "/c"];
         let with_version = |version| {
-            paths.iter().fold(Tree::default(), |tree, znode| with_znode(&tree, znode, 1, version, b"x"))
+            paths.iter().fold(Tree::default(), |tree, znode| {
+                with_znode(&tree, znode, 1, version, b"x")
+            })
         };
         history.record(&with_version(0), &with_version(1));
 
         let mut private = with_version(1);
-        private.put(&path("/a"), Record { readable: false, ..Record::default() });
+        private.put(
+            &path("/a"),
+            Record {
+                readable: false,
+                ..Record::default()
+            },
+        );
         history.record(&with_version(1), &private);
 
         assert_eq!(paths.map(|znode| versions(&history, znode).len()), [0, 1]);
@@ -163,11 +223,22 @@ mod tests {
     #[test]
     fn oldest_values_are_dropped_first() {
         let history = ValueHistory::new(3 * 1_500);
-        let mut tree =
-            with_znode(&with_znode(&Tree::default(), "/a", 1, 0, &[0; 1_000]), "/b", 2, 0, &[0; 1_000]);
+        let mut tree = with_znode(
+            &with_znode(&Tree::default(), "/a", 1, 0, &[0; 1_000]),
+            "/b",
+            2,
+            0,
+            &[0; 1_000],
+        );
         for version in 1..6 {
             let znode = if version == 1 { "/a" } else { "/b" };
-            let next = with_znode(&tree, znode, if version == 1 { 1 } else { 2 }, version, &[0; 1_000]);
+            let next = with_znode(
+                &tree,
+                znode,
+                if version == 1 { 1 } else { 2 },
+                version,
+                &[0; 1_000],
+            );
             history.record(&tree, &next);
             tree = next;
         }

@@ -18,7 +18,11 @@ const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 /// The widths of the columns, and how long they are kept.
-const COLUMNS: [(i64, i64); 3] = [(MINUTE_MS, 24 * HOUR_MS), (10 * MINUTE_MS, KEEP_MS), (HOUR_MS, KEEP_MS)];
+const COLUMNS: [(i64, i64); 3] = [
+    (MINUTE_MS, 24 * HOUR_MS),
+    (10 * MINUTE_MS, KEEP_MS),
+    (HOUR_MS, KEEP_MS),
+];
 /// A map with more columns has wider ones.
 const MAX_MAP_COLUMNS: i64 = 200;
 
@@ -60,11 +64,19 @@ pub struct ContentionQuery {
 
 impl BlockedTime {
     pub(super) fn sample(&mut self, revision: &Revision, now: Instant) {
-        let Some(last) = self.sampled_at.replace(now) else { return };
-        let elapsed = now.duration_since(last).min(MAX_SAMPLE_INTERVAL).as_millis() as u64;
+        let Some(last) = self.sampled_at.replace(now) else {
+            return;
+        };
+        let elapsed = now
+            .duration_since(last)
+            .min(MAX_SAMPLE_INTERVAL)
+            .as_millis() as u64;
         for lock in views::contended_locks(revision) {
             for session in views::waiting_sessions(revision, lock) {
-                let mut key = (lock.clone(), session.map_or(OTHER_SESSIONS, |session| session.0));
+                let mut key = (
+                    lock.clone(),
+                    session.map_or(OTHER_SESSIONS, |session| session.0),
+                );
                 if self.waits.len() >= MAX_WAITS && !self.waits.contains_key(&key) {
                     key.1 = OTHER_SESSIONS;
                 }
@@ -81,10 +93,17 @@ impl BlockedTime {
     /// Returns the longest waits, and resets all waits.
     pub(super) fn take(&mut self, revision: &Revision) -> Vec<Wait> {
         let waits = std::mem::take(&mut self.waits).into_iter();
-        let wait = |((lock, session), blocked_ms)| Wait { lock, session, client: None, blocked_ms };
+        let wait = |((lock, session), blocked_ms)| Wait {
+            lock,
+            session,
+            client: None,
+            blocked_ms,
+        };
         let mut waits = longest(waits.map(wait).collect());
         for wait in &mut waits {
-            let address = revision.session_report.client_address(SessionId(wait.session));
+            let address = revision
+                .session_report
+                .client_address(SessionId(wait.session));
             wait.client = address.map(|address| host(address).to_owned());
         }
         waits
@@ -107,10 +126,21 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
     locks.sort_by_cached_key(|(lock, waits)| (Reverse(sum(waits)), lock.clone()));
     locks.truncate(MAX_LOCKS);
     let limit_sessions = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
-        waits.sort_by_key(|wait| (wait.session == OTHER_SESSIONS, Reverse(wait.blocked_ms), wait.session));
+        waits.sort_by_key(|wait| {
+            (
+                wait.session == OTHER_SESSIONS,
+                Reverse(wait.blocked_ms),
+                wait.session,
+            )
+        });
         let others = waits.split_off(waits.len().min(MAX_SESSIONS_PER_LOCK));
         if !others.is_empty() {
-            waits.push(Wait { lock, session: OTHER_SESSIONS, client: None, blocked_ms: sum(&others) });
+            waits.push(Wait {
+                lock,
+                session: OTHER_SESSIONS,
+                client: None,
+                blocked_ms: sum(&others),
+            });
         }
         waits
     };
@@ -128,12 +158,16 @@ pub(super) fn save(
         let start = at.0 - at.0.rem_euclid(width);
         // Later columns are from a clock that was ahead.
         let newest = "SELECT max(start) FROM wait WHERE width = ? AND start <= ?";
-        let newest: Option<i64> = transaction.query_row(newest, [width, start], |row| row.get(0))?;
+        let newest: Option<i64> =
+            transaction.query_row(newest, [width, start], |row| row.get(0))?;
         if let Some(ended) = newest.filter(|newest| *newest < start) {
             trim_column(transaction, width, ended)?;
             let old = "DELETE FROM wait WHERE width = ? AND start < ?";
             if transaction.execute(old, [width, retention_time.0 - keep])? > 0 && width == HOUR_MS {
-                transaction.execute("DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)", [])?;
+                transaction.execute(
+                    "DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)",
+                    [],
+                )?;
             }
         }
         insert(transaction, width, start, waits)?;
@@ -141,15 +175,33 @@ pub(super) fn save(
     Ok(())
 }
 
-fn insert(transaction: &Transaction<'_>, width: i64, start: i64, waits: &[Wait]) -> rusqlite::Result<()> {
+fn insert(
+    transaction: &Transaction<'_>,
+    width: i64,
+    start: i64,
+    waits: &[Wait],
+) -> rusqlite::Result<()> {
     let place = "INSERT INTO place (path) VALUES (?) ON CONFLICT (path) DO UPDATE SET path = excluded.path RETURNING id";
     let mut place = transaction.prepare_cached(place)?;
     let add = "INSERT INTO wait (width, start, place, session, client, blocked_ms) VALUES (?, ?, ?, ?, ?, ?)
                ON CONFLICT DO UPDATE SET client = coalesce(excluded.client, client), blocked_ms = blocked_ms + excluded.blocked_ms";
     let mut add = transaction.prepare_cached(add)?;
-    for Wait { lock, session, client, blocked_ms } in waits {
+    for Wait {
+        lock,
+        session,
+        client,
+        blocked_ms,
+    } in waits
+    {
         let place: i64 = place.query_row([lock.as_str()], |row| row.get(0))?;
-        add.execute(params![width, start, place, session, client, blocked_ms.cast_signed()])?;
+        add.execute(params![
+            width,
+            start,
+            place,
+            session,
+            client,
+            blocked_ms.cast_signed()
+        ])?;
     }
     Ok(())
 }
@@ -170,7 +222,10 @@ fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlit
     let waits: Vec<Wait> = waits.collect::<Result<_, _>>()?;
     let kept = longest(waits.clone());
     if kept.len() < waits.len() {
-        transaction.execute("DELETE FROM wait WHERE width = ? AND start = ?", [width, start])?;
+        transaction.execute(
+            "DELETE FROM wait WHERE width = ? AND start = ?",
+            [width, start],
+        )?;
         insert(transaction, width, start, &kept)?;
     }
     Ok(())
@@ -186,8 +241,13 @@ pub(super) fn contention_map(
     // Earlier times could overflow when they are rounded.
     let to = query.to.min(now).0.max(0);
     let from = query.from.0.max(now.0 - KEEP_MS).min(to);
-    let fits = |(width, keep): &&(i64, i64)| (to - from) / width <= MAX_MAP_COLUMNS && from >= now.0 - keep;
-    let width = COLUMNS.iter().find(fits).map_or(HOUR_MS, |(width, _)| *width);
+    let fits = |(width, keep): &&(i64, i64)| {
+        (to - from) / width <= MAX_MAP_COLUMNS && from >= now.0 - keep
+    };
+    let width = COLUMNS
+        .iter()
+        .find(fits)
+        .map_or(HOUR_MS, |(width, _)| *width);
     let (from, to) = (from - from.rem_euclid(width), to + (-to).rem_euclid(width));
     let count = usize::try_from((to - from) / width).unwrap_or_default();
 
@@ -207,14 +267,18 @@ pub(super) fn contention_map(
             }
         };
         let column = usize::try_from((row.get::<_, i64>(0)? - from) / width).unwrap_or(usize::MAX);
-        let (Some(lock), Some(sum)) = (lock, total.get_mut(column)) else { continue };
+        let (Some(lock), Some(sum)) = (lock, total.get_mut(column)) else {
+            continue;
+        };
         let blocked_ms = row.get::<_, i64>(4)?.cast_unsigned();
         *sum += blocked_ms;
         let session: i64 = row.get(2)?;
         let name = match query.by {
             ContentionBy::Lock => Some(lock.clone()),
             ContentionBy::Client => row.get(3)?,
-            ContentionBy::Session => (session != OTHER_SESSIONS).then(|| SessionId(session).to_string()),
+            ContentionBy::Session => {
+                (session != OTHER_SESSIONS).then(|| SessionId(session).to_string())
+            }
         };
         if let Some(name) = name {
             rows.entry(name).or_default().push((column, blocked_ms));
@@ -228,8 +292,14 @@ pub(super) fn contention_map(
     rows.truncate(query.limit);
     let rows = rows.into_iter().map(|(name, waits)| {
         let mut columns = vec![0; count];
-        waits.iter().for_each(|(column, blocked_ms)| columns[*column] += blocked_ms);
-        ContentionRow { name, blocked_ms: sum(&waits), columns }
+        waits
+            .iter()
+            .for_each(|(column, blocked_ms)| columns[*column] += blocked_ms);
+        ContentionRow {
+            name,
+            blocked_ms: sum(&waits),
+            columns,
+        }
     });
     Ok(ContentionMap {
         from: Timestamp(from),
@@ -244,10 +314,15 @@ pub(super) fn contention_map(
 
 /// The time after `from` whose waits were in a damaged file.
 fn lost_period(connection: &Connection, from: Timestamp) -> rusqlite::Result<Option<RecordingGap>> {
-    let until: Option<i64> = connection.query_row("SELECT max(at) FROM damage", [], |row| row.get(0))?;
+    let until: Option<i64> =
+        connection.query_row("SELECT max(at) FROM damage", [], |row| row.get(0))?;
     let until = until.map(Timestamp).filter(|until| *until > from);
     let cause = "The file with the contention map was damaged.".to_owned();
-    Ok(until.is_some().then_some(RecordingGap { since: from, until, cause }))
+    Ok(until.is_some().then_some(RecordingGap {
+        since: from,
+        until,
+        cause,
+    }))
 }
 
 fn lock_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
@@ -269,7 +344,12 @@ mod tests {
 
     fn wait(lock: &str, session: i64, blocked_ms: u64) -> Wait {
         let client = (session % 2 == 1).then(|| "10.0.0.1".to_owned());
-        Wait { lock: ZnodePath::parse(lock).unwrap(), session, client, blocked_ms }
+        Wait {
+            lock: ZnodePath::parse(lock).unwrap(),
+            session,
+            client,
+            blocked_ms,
+        }
     }
 
     fn database() -> (tempfile::TempDir, SummaryDatabase) {
@@ -278,15 +358,30 @@ mod tests {
         (folder, database)
     }
 
-    fn map(database: &SummaryDatabase, hours: i64, by: ContentionBy, hidden: &str) -> ContentionMap {
+    fn map(
+        database: &SummaryDatabase,
+        hours: i64,
+        by: ContentionBy,
+        hidden: &str,
+    ) -> ContentionMap {
         let (from, to) = (Timestamp(START), Timestamp(START + hours * HOUR_MS));
-        let query = ContentionQuery { from, to, by, limit: 2 };
+        let query = ContentionQuery {
+            from,
+            to,
+            by,
+            limit: 2,
+        };
         let is_visible = |path: &ZnodePath| path.as_str() != hidden;
-        database.read(|connection| contention_map(connection, &query, to, is_visible)).unwrap()
+        database
+            .read(|connection| contention_map(connection, &query, to, is_visible))
+            .unwrap()
     }
 
     fn rows(map: &ContentionMap) -> Vec<(&str, u64)> {
-        map.rows.iter().map(|row| (row.name.as_str(), row.blocked_ms)).collect()
+        map.rows
+            .iter()
+            .map(|row| (row.name.as_str(), row.blocked_ms))
+            .collect()
     }
 
     #[test]
@@ -294,11 +389,24 @@ mod tests {
         let mut tree = Tree::default();
         tree.put(&ZnodePath::parse("/l").unwrap(), Record::default());
         for session in 1..4 {
-            let path = ZnodePath::parse(&format!("/l/{session:032x}__lock__{session:010}")).unwrap();
-            let stat = Stat { ephemeral_owner: session, ..Stat::default() };
-            tree.put(&path, Record { stat, ..Record::default() });
+            let path =
+                ZnodePath::parse(&format!("/l/{session:032x}__lock__{session:010}")).unwrap();
+            let stat = Stat {
+                ephemeral_owner: session,
+                ..Stat::default()
+            };
+            tree.put(
+                &path,
+                Record {
+                    stat,
+                    ..Record::default()
+                },
+            );
         }
-        let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
+        let info = ClusterInfo {
+            status: ClusterStatus::Live,
+            ..ClusterInfo::default()
+        };
         let revision = Revision::first(info.clone(), Timestamp(0)).next(tree, info, Timestamp(1));
         let (mut blocked, start) = (BlockedTime::default(), Instant::now());
         for second in 0..3 {
@@ -308,32 +416,66 @@ mod tests {
         blocked.sample(&revision, start + Duration::from_secs(100));
         blocked.sample(&revision, start + Duration::from_secs(200));
         let waits = blocked.take(&revision);
-        let waits: Vec<_> = waits.iter().map(|wait| (wait.session, wait.blocked_ms)).collect();
-        assert_eq!(waits, [(2, 7_000), (3, 7_000)], "two seconds, and at most five of the long pause");
+        let waits: Vec<_> = waits
+            .iter()
+            .map(|wait| (wait.session, wait.blocked_ms))
+            .collect();
+        assert_eq!(
+            waits,
+            [(2, 7_000), (3, 7_000)],
+            "two seconds, and at most five of the long pause"
+        );
         assert_eq!(blocked.take(&revision), []);
     }
 
     #[test]
     fn hidden_locks_are_left_out_before_totals() {
         let (_folder, database) = database();
-        let waits = [wait("/a", 1, 10), wait("/a", 2, 20), wait("/b", 1, 5), wait("/c", 3, 1)];
+        let waits = [
+            wait("/a", 1, 10),
+            wait("/a", 2, 20),
+            wait("/b", 1, 5),
+            wait("/c", 3, 1),
+        ];
         for minute in [0, 1, 70] {
             let at = Timestamp(START + minute * MINUTE_MS + 30_000);
             assert!(database.write(|transaction| save(transaction, &waits, at, at)));
         }
         let all = map(&database, 1, ContentionBy::Lock, "");
-        assert_eq!((all.column_ms, all.total.len(), &all.total[..3]), (60_000, 60, &[36, 36, 0][..]));
-        assert_eq!((rows(&all), all.left_out), (vec![("/a", 60), ("/b", 10)], 1));
+        assert_eq!(
+            (all.column_ms, all.total.len(), &all.total[..3]),
+            (60_000, 60, &[36, 36, 0][..])
+        );
+        assert_eq!(
+            (rows(&all), all.left_out),
+            (vec![("/a", 60), ("/b", 10)], 1)
+        );
         assert_eq!(all.rows[0].columns[..3], [30, 30, 0]);
         let visible = map(&database, 1, ContentionBy::Lock, "/a");
-        assert_eq!((rows(&visible), visible.left_out), (vec![("/b", 10), ("/c", 2)], 0));
+        assert_eq!(
+            (rows(&visible), visible.left_out),
+            (vec![("/b", 10), ("/c", 2)], 0)
+        );
         assert_eq!(visible.total[..3], [6, 6, 0]);
         let day = map(&database, 24, ContentionBy::Session, "/c");
-        assert_eq!((day.column_ms, day.total[0], day.total[7]), (600_000, 70, 35));
-        assert_eq!(rows(&day), [("0x0000000000000002", 60), ("0x0000000000000001", 45)]);
+        assert_eq!(
+            (day.column_ms, day.total[0], day.total[7]),
+            (600_000, 70, 35)
+        );
+        assert_eq!(
+            rows(&day),
+            [("0x0000000000000002", 60), ("0x0000000000000001", 45)]
+        );
         let week = map(&database, 7 * 24, ContentionBy::Client, "");
-        assert_eq!((week.column_ms, week.total[..2].to_vec()), (3_600_000, vec![72, 36]));
-        assert_eq!(rows(&week), [("10.0.0.1", 48)], "the address of session 2 is unknown");
+        assert_eq!(
+            (week.column_ms, week.total[..2].to_vec()),
+            (3_600_000, vec![72, 36])
+        );
+        assert_eq!(
+            rows(&week),
+            [("10.0.0.1", 48)],
+            "the address of session 2 is unknown"
+        );
     }
 
     #[test]
@@ -344,18 +486,29 @@ mod tests {
             let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}"), 1, 1));
             let waits: Vec<Wait> = sessions.chain(locks).collect();
             let at = Timestamp(START + chunk * 10_000);
-            assert!(database.write(|transaction| save(transaction, &longest(waits.clone()), at, at)));
+            assert!(database.write(|transaction| save(
+                transaction,
+                &longest(waits.clone()),
+                at,
+                at
+            )));
         }
         let count = |connection: &Connection| {
             let sql = "SELECT count(*), count(DISTINCT place), sum(blocked_ms) FROM wait WHERE width = 60000 AND start = ?";
-            connection.query_row(sql, [START], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))
+            connection.query_row(sql, [START], |row| {
+                Ok((row.get(0)?, row.get(1)?, row.get(2)?))
+            })
         };
         let before: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(before, (252, 241, 360));
         let next = Timestamp(START + MINUTE_MS);
         assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next, next)));
         let after: (i64, i64, i64) = database.read(count).unwrap();
-        assert_eq!(after, (105, 100, 219), "100 locks; one has five sessions and a row for the others");
+        assert_eq!(
+            after,
+            (105, 100, 219),
+            "100 locks; one has five sessions and a row for the others"
+        );
     }
 
     #[test]
@@ -363,12 +516,20 @@ mod tests {
         let (_folder, database) = database();
         let save_at = |at: i64, retention_time: i64| {
             let (at, retention_time) = (Timestamp(START + at), Timestamp(START + retention_time));
-            assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 7)], at, retention_time)));
+            assert!(database.write(|transaction| save(
+                transaction,
+                &[wait("/a", 1, 7)],
+                at,
+                retention_time
+            )));
         };
         save_at(0, 0);
 
         save_at(30 * KEEP_MS, MINUTE_MS);
-        assert_eq!(rows(&map(&database, 1, ContentionBy::Lock, "")), [("/a", 7)]);
+        assert_eq!(
+            rows(&map(&database, 1, ContentionBy::Lock, "")),
+            [("/a", 7)]
+        );
 
         save_at(2 * KEEP_MS, 2 * KEEP_MS);
         assert_eq!(rows(&map(&database, 1, ContentionBy::Lock, "")), []);
@@ -378,8 +539,14 @@ mod tests {
     fn map_of_the_earliest_times_is_empty() {
         let (_folder, database) = database();
         let (from, to) = (Timestamp(i64::MIN), Timestamp(i64::MIN + 1));
-        let query = ContentionQuery { from, to, by: ContentionBy::default(), limit: 1 };
-        let map = database.read(|connection| contention_map(connection, &query, Timestamp(START), |_| true));
+        let query = ContentionQuery {
+            from,
+            to,
+            by: ContentionBy::default(),
+            limit: 1,
+        };
+        let map = database
+            .read(|connection| contention_map(connection, &query, Timestamp(START), |_| true));
         assert_eq!(rows(&map.unwrap()), []);
     }
 }

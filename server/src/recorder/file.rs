@@ -17,8 +17,11 @@ use crate::storage::{FileError, open_database, private_file};
 pub(super) const SCHEMA_VERSION: i64 = 1;
 
 /// The values of `cause` in `znode`, from 0.
-pub(super) const ENDS: [ContenderEnd; 3] =
-    [ContenderEnd::Released, ContenderEnd::SessionEnded, ContenderEnd::ConsoleAction];
+pub(super) const ENDS: [ContenderEnd; 3] = [
+    ContenderEnd::Released,
+    ContenderEnd::SessionEnded,
+    ContenderEnd::ConsoleAction,
+];
 
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
 const SCHEMA: &str = "
@@ -59,7 +62,12 @@ pub(super) struct ZnodeRow {
 impl ZnodeRow {
     /// The row of a znode that exists already.
     pub(super) fn existing(at: Timestamp, holds: bool) -> Self {
-        Self { id: 0, since: at, acquired: holds.then_some(at), is_observed: false }
+        Self {
+            id: 0,
+            since: at,
+            acquired: holds.then_some(at),
+            is_observed: false,
+        }
     }
 }
 
@@ -75,12 +83,23 @@ pub(super) enum Error {
 
 impl RecordingFile {
     /// `cause` is why the file does not continue the one before it.
-    pub(super) fn create(path: &Path, since: Timestamp, cause: Option<&str>) -> Result<Self, Error> {
-        private_file().append(true).open(path).map_err(|source| FileError::new("create", path, source))?;
+    pub(super) fn create(
+        path: &Path,
+        since: Timestamp,
+        cause: Option<&str>,
+    ) -> Result<Self, Error> {
+        private_file()
+            .append(true)
+            .open(path)
+            .map_err(|source| FileError::new("create", path, source))?;
         // A power failure may lose the last seconds, but never damages the file.
         let (connection, _) = open_database(path, "normal", SCHEMA_VERSION, SCHEMA)?;
         connection.set_prepared_statement_cache_capacity(32);
-        let file = Self { connection, rows: HashMap::new(), written_until: since };
+        let file = Self {
+            connection,
+            rows: HashMap::new(),
+            written_until: since,
+        };
         let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
         file.execute(sql, params![since.0, since.0, cause])?;
         Ok(file)
@@ -93,14 +112,19 @@ impl RecordingFile {
 
     /// The size in bytes.
     pub(super) fn size(&self) -> rusqlite::Result<i64> {
-        let pragma = |name: &str| self.connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+        let pragma = |name: &str| {
+            self.connection
+                .pragma_query_value(None, name, |row| row.get::<_, i64>(0))
+        };
         Ok(pragma("page_count")? * pragma("page_size")?)
     }
 
     /// Commits, and extends the period of the file to `until`.
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         const IDLE_COMMIT_MS: u64 = 5_000;
-        if self.connection.is_autocommit() && self.written_until.millis_until(until) < IDLE_COMMIT_MS {
+        if self.connection.is_autocommit()
+            && self.written_until.millis_until(until) < IDLE_COMMIT_MS
+        {
             return Ok(());
         }
         self.execute("UPDATE period SET until = ?", params![until.0])?;
@@ -116,19 +140,38 @@ impl RecordingFile {
         is_observed: bool,
     ) -> rusqlite::Result<Option<i64>> {
         self.begin()?;
-        let ZnodeChange { path, before, after } = change;
+        let ZnodeChange {
+            path,
+            before,
+            after,
+        } = change;
         let (row, Some(znode)) = (self.rows.get(path).copied(), after) else {
             let ended = self.rows.remove(path).map(|row| row.id);
             return ended.map(|id| self.end(id, at).map(|()| id)).transpose();
         };
-        let new = ZnodeRow { id: 0, since: at, acquired: None, is_observed };
+        let new = ZnodeRow {
+            id: 0,
+            since: at,
+            acquired: None,
+            is_observed,
+        };
         match row.zip(before.as_ref()) {
             None => self.insert(path, znode, new)?,
-            Some((row, before)) if is_same_version(before, znode) => self.update(row.id, before, znode)?,
+            Some((row, before)) if is_same_version(before, znode) => {
+                self.update(row.id, before, znode)?
+            }
             Some((row, before)) => {
                 self.end(row.id, at)?;
                 let is_same = before.record.stat.creation() == znode.record.stat.creation();
-                self.insert(path, znode, if is_same { ZnodeRow { since: at, ..row } } else { new })?;
+                self.insert(
+                    path,
+                    znode,
+                    if is_same {
+                        ZnodeRow { since: at, ..row }
+                    } else {
+                        new
+                    },
+                )?;
             }
         }
         Ok(None)
@@ -142,9 +185,16 @@ impl RecordingFile {
     ) -> rusqlite::Result<()> {
         let stat = &znode.record.stat;
         let directory = self.intern(path.parent().as_ref().unwrap_or(path).as_str().as_bytes())?;
-        let lock = znode.lock.as_ref().map(|lock| self.intern(lock.as_str().as_bytes())).transpose()?;
-        let recipe =
-            znode.recipe.as_ref().map(|recipe| self.intern(to_json(recipe).as_bytes())).transpose()?;
+        let lock = znode
+            .lock
+            .as_ref()
+            .map(|lock| self.intern(lock.as_str().as_bytes()))
+            .transpose()?;
+        let recipe = znode
+            .recipe
+            .as_ref()
+            .map(|recipe| self.intern(to_json(recipe).as_bytes()))
+            .transpose()?;
         let data = Some(&znode.record.data).filter(|data| !data.is_empty());
         let content = data.map(|data| self.intern(data)).transpose()?;
         self.execute(
@@ -171,20 +221,41 @@ impl RecordingFile {
                 row.is_observed,
             ],
         )?;
-        self.rows.insert(path.clone(), ZnodeRow { id: self.connection.last_insert_rowid(), ..row });
+        self.rows.insert(
+            path.clone(),
+            ZnodeRow {
+                id: self.connection.last_insert_rowid(),
+                ..row
+            },
+        );
         Ok(())
     }
 
     /// Updates a row in place. Times are never cleared, because earlier moments need them.
-    fn update(&self, id: i64, before: &RecordedZnode, after: &RecordedZnode) -> rusqlite::Result<()> {
+    fn update(
+        &self,
+        id: i64,
+        before: &RecordedZnode,
+        after: &RecordedZnode,
+    ) -> rusqlite::Result<()> {
         let details = |znode: &RecordedZnode| {
             let (stat, lock) = (znode.record.stat, znode.lock.clone());
-            (lock, znode.held_since, znode.stalled_since, stat.cversion, stat.num_children)
+            (
+                lock,
+                znode.held_since,
+                znode.stalled_since,
+                stat.cversion,
+                stat.num_children,
+            )
         };
         if details(before) == details(after) {
             return Ok(());
         }
-        let lock = after.lock.as_ref().map(|lock| self.intern(lock.as_str().as_bytes())).transpose()?;
+        let lock = after
+            .lock
+            .as_ref()
+            .map(|lock| self.intern(lock.as_str().as_bytes()))
+            .transpose()?;
         self.execute(
             "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
              cversion = ?, children = ? WHERE id = ?",
@@ -206,10 +277,14 @@ impl RecordingFile {
         at: Timestamp,
         is_observed: bool,
     ) -> rusqlite::Result<()> {
-        let Some(row) = self.rows.get_mut(path).filter(|row| row.acquired.is_none()) else { return Ok(()) };
+        let Some(row) = self.rows.get_mut(path).filter(|row| row.acquired.is_none()) else {
+            return Ok(());
+        };
         row.acquired = Some(at);
         row.is_observed &= is_observed;
-        let ZnodeRow { id, is_observed, .. } = *row;
+        let ZnodeRow {
+            id, is_observed, ..
+        } = *row;
         let sql = "UPDATE znode SET acquired = ?, observed = ? WHERE id = ?";
         self.execute(sql, params![at.0, is_observed, id])
     }
@@ -219,8 +294,14 @@ impl RecordingFile {
     }
 
     pub(super) fn set_cause(&self, id: i64, cause: ContenderEnd) -> rusqlite::Result<()> {
-        let cause = ENDS.iter().position(|end| *end == cause).map(|index| index as i64);
-        self.execute("UPDATE znode SET cause = ? WHERE id = ?", params![cause, id])
+        let cause = ENDS
+            .iter()
+            .position(|end| *end == cause)
+            .map(|index| index as i64);
+        self.execute(
+            "UPDATE znode SET cause = ? WHERE id = ?",
+            params![cause, id],
+        )
     }
 
     pub(super) fn add_gap(&self, gap: &RecordingGap) -> rusqlite::Result<()> {
@@ -235,7 +316,10 @@ impl RecordingFile {
         recipes: impl Iterator<Item = &'a Declaration>,
     ) -> rusqlite::Result<()> {
         let recipes = to_json(&recipes.collect::<Vec<_>>());
-        self.execute("INSERT INTO declaration (since, recipes) VALUES (?, ?)", params![since.0, recipes])
+        self.execute(
+            "INSERT INTO declaration (since, recipes) VALUES (?, ?)",
+            params![since.0, recipes],
+        )
     }
 
     pub(super) fn add_client(&self, session: SessionId, address: &str) -> rusqlite::Result<()> {
@@ -257,7 +341,9 @@ impl RecordingFile {
 
     /// The id of a value, which is stored once.
     fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
-        let mut find = self.connection.prepare_cached("SELECT id FROM value WHERE value = ?")?;
+        let mut find = self
+            .connection
+            .prepare_cached("SELECT id FROM value WHERE value = ?")?;
         if let Some(id) = find.query_row([value], |row| row.get(0)).optional()? {
             return Ok(id);
         }
@@ -275,19 +361,24 @@ impl RecordingFile {
 
     fn execute(&self, sql: &str, parameters: impl rusqlite::Params) -> rusqlite::Result<()> {
         self.begin()?;
-        self.connection.prepare_cached(sql)?.execute(parameters).map(drop)
+        self.connection
+            .prepare_cached(sql)?
+            .execute(parameters)
+            .map(drop)
     }
 }
 
 /// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let (old, new) = (&before.record, &after.record);
-    let is_same_znode = old.stat.creation() == new.stat.creation() && old.stat.owner() == new.stat.owner();
+    let is_same_znode =
+        old.stat.creation() == new.stat.creation() && old.stat.owner() == new.stat.owner();
     let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();
     is_same_znode
         && before.recipe == after.recipe
         && (keeps_data
-            || (old.stat.version, &old.data, old.readable) == (new.stat.version, &new.data, new.readable))
+            || (old.stat.version, &old.data, old.readable)
+                == (new.stat.version, &new.data, new.readable))
 }
 
 /// Serialising these types cannot fail.

@@ -15,7 +15,13 @@ use crate::clock::ClockReading;
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
 /// The findings that need two reports of the servers' watches, and how long these take.
-const WATCH_CODES: [&str; 5] = ["never_wakes", "predecessor_gone", "watches_later", "holder_waits", "herd"];
+const WATCH_CODES: [&str; 5] = [
+    "never_wakes",
+    "predecessor_gone",
+    "watches_later",
+    "holder_waits",
+    "herd",
+];
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
 const MAX_OPEN: usize = 1_000;
 const MAX_KEPT: usize = 5_000;
@@ -65,7 +71,10 @@ pub(super) type DueAlert = (Arc<IncidentRecord>, Option<Severity>);
 impl IncidentRecord {
     /// `None` if the incident is hidden.
     pub fn redacted(&self, visibility: &Visibility) -> Option<Self> {
-        Some(Self { finding: visibility.redact_finding(self.finding.clone())?, ..self.clone() })
+        Some(Self {
+            finding: visibility.redact_finding(self.finding.clone())?,
+            ..self.clone()
+        })
     }
 
     fn is_muted(&self, now: Timestamp) -> bool {
@@ -75,13 +84,23 @@ impl IncidentRecord {
 
 impl Incidents {
     /// Continues after a restart. `queue_threshold` is how long findings about queues need to appear again.
-    pub(super) fn load(records: Vec<IncidentRecord>, queue_threshold: Duration, now: ClockReading) -> Self {
+    pub(super) fn load(
+        records: Vec<IncidentRecord>,
+        queue_threshold: Duration,
+        now: ClockReading,
+    ) -> Self {
         let mut incidents = Self::default();
         for record in records {
             if record.until.is_none() {
                 let is_queue = matches!(record.finding.about, FindingSubject::Queue(_));
-                let later = ClockReading { instant: now.instant + queue_threshold, time: now.time };
-                let open = OpenIncident { id: record.id, gone_since: is_queue.then_some(later) };
+                let later = ClockReading {
+                    instant: now.instant + queue_threshold,
+                    time: now.time,
+                };
+                let open = OpenIncident {
+                    id: record.id,
+                    gone_since: is_queue.then_some(later),
+                };
                 incidents.open.insert(key(&record.finding), open);
             }
             incidents.records.insert(record.id, Arc::new(record));
@@ -93,7 +112,10 @@ impl Incidents {
     pub(super) fn resume(&mut self, now: ClockReading) {
         self.candidates.clear();
         for ((code, _), open) in &mut self.open {
-            let reported = ClockReading { instant: now.instant + WATCH_REPORTS_DURATION, time: now.time };
+            let reported = ClockReading {
+                instant: now.instant + WATCH_REPORTS_DURATION,
+                time: now.time,
+            };
             open.gone_since = if WATCH_CODES.contains(&code.as_str()) {
                 Some(reported)
             } else {
@@ -111,7 +133,10 @@ impl Incidents {
         now: ClockReading,
     ) {
         let mut present: HashSet<FindingKey> = HashSet::new();
-        for finding in findings.iter().take_while(|finding| finding.severity >= Severity::Warn) {
+        for finding in findings
+            .iter()
+            .take_while(|finding| finding.severity >= Severity::Warn)
+        {
             let key = key(finding);
             if present.contains(&key) {
                 continue;
@@ -129,13 +154,16 @@ impl Incidents {
             }
             present.insert(key);
         }
-        self.candidates.retain(|key, _| present.contains(key) && !self.open.contains_key(key));
+        self.candidates
+            .retain(|key, _| present.contains(key) && !self.open.contains_key(key));
         self.close_old(&present, now);
     }
 
     /// The sessions and the severity of an incident only grow.
     fn observe(&mut self, id: u64, finding: &Finding, sessions: Vec<SessionId>) {
-        let Some(record) = self.records.get_mut(&id) else { return };
+        let Some(record) = self.records.get_mut(&id) else {
+            return;
+        };
         let is_worse = finding.severity > record.finding.severity;
         let room = MAX_SESSIONS.saturating_sub(record.sessions.len());
         let is_new = |session: &SessionId| !record.sessions.contains(session);
@@ -151,14 +179,29 @@ impl Incidents {
         self.unsaved.insert(id);
     }
 
-    fn open(&mut self, finding: &Finding, mut sessions: Vec<SessionId>, since: Timestamp, now: Timestamp) {
-        let id = self.records.keys().next_back().map_or(1, |newest| newest + 1);
+    fn open(
+        &mut self,
+        finding: &Finding,
+        mut sessions: Vec<SessionId>,
+        since: Timestamp,
+        now: Timestamp,
+    ) {
+        let id = self
+            .records
+            .keys()
+            .next_back()
+            .map_or(1, |newest| newest + 1);
         sessions.truncate(MAX_SESSIONS);
         // A mute also covers the next incidents about the same problem.
         let is_same = |record: &&Arc<IncidentRecord>| {
             (&record.finding.code, &record.finding.about) == (&finding.code, &finding.about)
         };
-        let muted = self.records.values().rev().find(is_same).filter(|earlier| earlier.is_muted(now));
+        let muted = self
+            .records
+            .values()
+            .rev()
+            .find(is_same)
+            .filter(|earlier| earlier.is_muted(now));
         let record = IncidentRecord {
             id,
             finding: finding.clone(),
@@ -169,14 +212,26 @@ impl Incidents {
             announced: None,
         };
         self.records.insert(id, Arc::new(record));
-        self.open.insert(key(finding), OpenIncident { id, gone_since: None });
+        self.open.insert(
+            key(finding),
+            OpenIncident {
+                id,
+                gone_since: None,
+            },
+        );
         self.unsaved.insert(id);
     }
 
     fn close_old(&mut self, present: &HashSet<FindingKey>, now: ClockReading) {
         let is_over = |key: &FindingKey, open: &mut OpenIncident| {
-            let since = if present.contains(key) { None } else { Some(*open.gone_since.get_or_insert(now)) };
-            since.is_some_and(|since| now.instant.saturating_duration_since(since.instant) >= MIN_DURATION)
+            let since = if present.contains(key) {
+                None
+            } else {
+                Some(*open.gone_since.get_or_insert(now))
+            };
+            since.is_some_and(|since| {
+                now.instant.saturating_duration_since(since.instant) >= MIN_DURATION
+            })
         };
         self.closed.clear();
         for (_, OpenIncident { id, gone_since }) in self.open.extract_if(is_over) {
@@ -194,7 +249,9 @@ impl Incidents {
         let mut surplus = self.records.len().saturating_sub(MAX_KEPT);
         self.records.retain(|id, record| {
             let is_old = Some(*id) != newest
-                && record.until.is_some_and(|until| surplus > 0 || until.0 < now.0 - KEEP_MS);
+                && record
+                    .until
+                    .is_some_and(|until| surplus > 0 || until.0 < now.0 - KEEP_MS);
             if is_old {
                 surplus = surplus.saturating_sub(1);
                 self.unsaved.insert(*id);
@@ -207,7 +264,11 @@ impl Incidents {
     pub(super) fn take_due_alerts(&mut self, now: Timestamp) -> Vec<DueAlert> {
         let mut due = Vec::new();
         for id in self.open.values().map(|open| open.id) {
-            let Some(record) = self.records.get_mut(&id).filter(|record| !record.is_muted(now)) else {
+            let Some(record) = self
+                .records
+                .get_mut(&id)
+                .filter(|record| !record.is_muted(now))
+            else {
                 continue;
             };
             let announced = record.announced;
@@ -249,7 +310,10 @@ impl Incidents {
     /// The changes since the last call. `None` stands for a removed incident.
     pub(super) fn take_unsaved(&mut self) -> Vec<(u64, Option<Arc<IncidentRecord>>)> {
         let unsaved = std::mem::take(&mut self.unsaved);
-        unsaved.into_iter().map(|id| (id, self.records.get(&id).cloned())).collect()
+        unsaved
+            .into_iter()
+            .map(|id| (id, self.records.get(&id).cloned()))
+            .collect()
     }
 
     /// Marks all incidents as unsaved after their file was replaced.
@@ -271,7 +335,10 @@ pub(super) fn save(
 ) -> rusqlite::Result<()> {
     for (id, record) in changes {
         let id = id.cast_signed();
-        match record.as_ref().and_then(|record| record.redacted(visibility)) {
+        match record
+            .as_ref()
+            .and_then(|record| record.redacted(visibility))
+        {
             None => transaction.execute("DELETE FROM incident WHERE id = ?", [id])?,
             Some(record) => {
                 let record = serde_json::to_string(&record)
@@ -292,7 +359,9 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
             .inspect_err(|error| tracing::warn!(%error, "an incident cannot be read"))
             .ok()
     };
-    records.filter_map(|text| text.map(parse).transpose()).collect()
+    records
+        .filter_map(|text| text.map(parse).transpose())
+        .collect()
 }
 
 #[cfg(test)]
@@ -310,12 +379,19 @@ mod tests {
 
     impl Simulation {
         fn new() -> Self {
-            Self { incidents: Incidents::default(), start: Instant::now(), second: 0 }
+            Self {
+                incidents: Incidents::default(),
+                start: Instant::now(),
+                second: 0,
+            }
         }
 
         fn now(&self) -> ClockReading {
             let time = Timestamp(i64::try_from(self.second * 1_000).unwrap());
-            ClockReading { instant: self.start + Duration::from_secs(self.second), time }
+            ClockReading {
+                instant: self.start + Duration::from_secs(self.second),
+                time,
+            }
         }
 
         /// Returns each alert as its time, `+` or `-` and the severity.
@@ -327,7 +403,10 @@ mod tests {
                 self.incidents.update(findings, |_| vec![session], now);
                 for (record, _) in self.incidents.take_due_alerts(now.time) {
                     let sign = if record.until.is_some() { '-' } else { '+' };
-                    alerts.push(format!("{}{sign}{:?}", self.second, record.finding.severity));
+                    alerts.push(format!(
+                        "{}{sign}{:?}",
+                        self.second, record.finding.severity
+                    ));
                 }
                 self.second += 1;
             }
@@ -344,7 +423,11 @@ mod tests {
     }
 
     fn lock(severity: Severity) -> Finding {
-        finding("waiting_long", severity, FindingSubject::Lock(ZnodePath::parse("/l").unwrap()))
+        finding(
+            "waiting_long",
+            severity,
+            FindingSubject::Lock(ZnodePath::parse("/l").unwrap()),
+        )
     }
 
     #[test]
@@ -352,14 +435,31 @@ mod tests {
         let mut run = Simulation::new();
         assert_eq!(run.run(10, &[lock(Severity::Warn)]), [""; 0]);
         assert_eq!(run.run(1, &[]), [""; 0], "it was too short");
-        assert_eq!(run.run(60, &[lock(Severity::Info)]), [""; 0], "it is not severe enough");
+        assert_eq!(
+            run.run(60, &[lock(Severity::Info)]),
+            [""; 0],
+            "it is not severe enough"
+        );
         assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["81+Warn"]);
-        assert_eq!(run.run(5, &[]), [""; 0], "a short interruption does not end it");
-        assert_eq!(run.run(120, &[lock(Severity::Critical), lock(Severity::Warn)]), ["96+Critical"]);
+        assert_eq!(
+            run.run(5, &[]),
+            [""; 0],
+            "a short interruption does not end it"
+        );
+        assert_eq!(
+            run.run(120, &[lock(Severity::Critical), lock(Severity::Warn)]),
+            ["96+Critical"]
+        );
         assert_eq!(run.run(20, &[]), ["226-Critical"]);
         let record = run.newest();
-        assert_eq!((record.id, record.since, record.until), (1, Timestamp(71_000), Some(Timestamp(216_000))));
-        assert_eq!((record.finding.sentence.as_str(), record.sessions.len()), ("Critical", MAX_SESSIONS));
+        assert_eq!(
+            (record.id, record.since, record.until),
+            (1, Timestamp(71_000), Some(Timestamp(216_000)))
+        );
+        assert_eq!(
+            (record.finding.sentence.as_str(), record.sessions.len()),
+            ("Critical", MAX_SESSIONS)
+        );
         assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["246+Warn"]);
         assert_eq!(run.newest().id, 2);
     }
@@ -378,10 +478,17 @@ mod tests {
         outage(&mut run);
         assert_eq!(run.run(11, &[]), ["225-Warn"]);
 
-        let never_wakes = [Finding { code: "never_wakes".to_owned(), ..lock(Severity::Critical) }];
+        let never_wakes = [Finding {
+            code: "never_wakes".to_owned(),
+            ..lock(Severity::Critical)
+        }];
         assert_eq!(run.run(11, &never_wakes).len(), 1);
         outage(&mut run);
-        assert_eq!(run.run(25, &[]), [""; 0], "the servers have not reported their watches again");
+        assert_eq!(
+            run.run(25, &[]),
+            [""; 0],
+            "the servers have not reported their watches again"
+        );
         assert_eq!(run.run(60, &never_wakes), [""; 0]);
     }
 
@@ -392,7 +499,11 @@ mod tests {
         assert_eq!(run.run(15, &warning), ["10+Warn"]);
         run.incidents.mute(1, Some(Timestamp(100_000)));
         assert_eq!(run.run(25, &[]), [""; 0], "the end of a muted incident");
-        assert_eq!(run.run(60, &warning), [""; 0], "the next incident inherits the mute");
+        assert_eq!(
+            run.run(60, &warning),
+            [""; 0],
+            "the next incident inherits the mute"
+        );
         assert_eq!(run.run(10, &warning), ["100+Warn"], "the mute has expired");
         run.incidents.mute(2, Some(Timestamp(1_000_000)));
         run.incidents.mute(2, None);
@@ -403,22 +514,36 @@ mod tests {
     fn restart_keeps_open_incidents() {
         let folder = tempfile::tempdir().unwrap();
         let queue = FindingSubject::Queue(ZnodePath::parse("/q").unwrap());
-        let findings = [lock(Severity::Warn), finding("no_consumer", Severity::Warn, queue)];
+        let findings = [
+            lock(Severity::Warn),
+            finding("no_consumer", Severity::Warn, queue),
+        ];
         let mut run = Simulation::new();
         assert_eq!(run.run(12, &findings).len(), 2);
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
         let changes = run.incidents.take_unsaved();
         let visibility = Visibility::default();
-        assert!(changes.len() == 2 && database.write(|transaction| save(transaction, &changes, &visibility)));
+        assert!(
+            changes.len() == 2
+                && database.write(|transaction| save(transaction, &changes, &visibility))
+        );
 
         let before: Vec<_> = run.incidents.records();
         run.second += 100;
         let records = database.read(read).unwrap();
         run.incidents = Incidents::load(records, Duration::from_secs(300), run.now());
         assert_eq!(run.incidents.records(), before);
-        assert_eq!(run.run(5, &findings[..1]), [""; 0], "the alert was sent before");
+        assert_eq!(
+            run.run(5, &findings[..1]),
+            [""; 0],
+            "the alert was sent before"
+        );
         assert_eq!(run.run(15, &[]), ["127-Warn"]);
-        assert_eq!(run.run(200, &[]), [""; 0], "the finding about the queue needs time to appear again");
+        assert_eq!(
+            run.run(200, &[]),
+            [""; 0],
+            "the finding about the queue needs time to appear again"
+        );
         assert_eq!(run.run(200, &[]).len(), 1);
     }
 
@@ -430,11 +555,18 @@ mod tests {
         run.second += u64::try_from(KEEP_MS / 1_000).unwrap() + 100;
         run.incidents.take_unsaved();
         run.run(11, &[lock(Severity::Warn)]);
-        assert_eq!(run.incidents.records().len(), 2, "the wall clock removes nothing");
+        assert_eq!(
+            run.incidents.records().len(),
+            2,
+            "the wall clock removes nothing"
+        );
         run.incidents.remove_old(run.now().time);
         assert_eq!(run.incidents.records().len(), 1);
         let changes = run.incidents.take_unsaved();
-        let changes: Vec<_> = changes.iter().map(|(id, record)| (*id, record.is_some())).collect();
+        let changes: Vec<_> = changes
+            .iter()
+            .map(|(id, record)| (*id, record.is_some()))
+            .collect();
         assert_eq!(changes, [(1, false), (2, true)]);
     }
 }

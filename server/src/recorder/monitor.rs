@@ -67,7 +67,11 @@ impl Monitor {
         let database = SummaryDatabase::open(&config.data_dir, cluster)?;
         let queue_threshold = Duration::from_secs(config.thresholds.queue);
         let records = database.read(incidents::read).unwrap_or_else(|error| {
-            tracing::error!(cluster, error = error_chain(&error), "earlier incidents cannot be read");
+            tracing::error!(
+                cluster,
+                error = error_chain(&error),
+                "earlier incidents cannot be read"
+            );
             Vec::new()
         });
         let incidents = Incidents::load(records, queue_threshold, ClockReading::now());
@@ -113,17 +117,30 @@ impl Monitor {
             let waits = sampling.blocked.take(&revision);
             let retention_time = self.retention.now();
             if !waits.is_empty() {
-                self.database
-                    .write(|transaction| contention::save(transaction, &waits, now.time, retention_time));
+                self.database.write(|transaction| {
+                    contention::save(transaction, &waits, now.time, retention_time)
+                });
             }
             self.incidents.lock().remove_old(retention_time);
         }
         self.update_incidents(&revision, now);
-        let locks: Vec<ZnodePath> =
-            self.incidents.lock().open_locks().take(MAX_WATCHED_LOCKS).cloned().collect();
+        let locks: Vec<ZnodePath> = self
+            .incidents
+            .lock()
+            .open_locks()
+            .take(MAX_WATCHED_LOCKS)
+            .cloned()
+            .collect();
         let is_needed = !locks.is_empty() || views::contended_locks(&revision).next().is_some();
-        if is_needed && is_due(&mut sampling.session_info_at, SESSION_INFO_INTERVAL, now.instant) {
-            self.session_info.request_watches(&locks, Timestamp::default(), now.instant);
+        if is_needed
+            && is_due(
+                &mut sampling.session_info_at,
+                SESSION_INFO_INTERVAL,
+                now.instant,
+            )
+        {
+            self.session_info
+                .request_watches(&locks, Timestamp::default(), now.instant);
         }
     }
 
@@ -133,7 +150,11 @@ impl Monitor {
         let sessions = |finding: &Finding| affected_sessions(revision, finding);
         let mut incidents = self.incidents.lock();
         incidents.update(findings, sessions, now);
-        let due = if self.alerts.has_receivers() { incidents.take_due_alerts(now.time) } else { Vec::new() };
+        let due = if self.alerts.has_receivers() {
+            incidents.take_due_alerts(now.time)
+        } else {
+            Vec::new()
+        };
         if self.database.take_replaced() {
             incidents.save_all_again();
         }
@@ -150,10 +171,13 @@ impl Monitor {
                 announced,
             });
         }
-        let save = |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
+        let save =
+            |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
         let is_saved = changes.is_empty() || self.database.write(save);
         if !is_saved {
-            self.incidents.lock().save_again(changes.into_iter().map(|(id, _)| id));
+            self.incidents
+                .lock()
+                .save_again(changes.into_iter().map(|(id, _)| id));
         }
     }
 
@@ -173,7 +197,8 @@ impl Monitor {
         query: &ContentionQuery,
         is_visible: impl Fn(&ZnodePath) -> bool,
     ) -> rusqlite::Result<ContentionMap> {
-        self.database.read(|connection| contention_map(connection, query, clock::now(), &is_visible))
+        self.database
+            .read(|connection| contention_map(connection, query, clock::now(), &is_visible))
     }
 }
 
@@ -189,14 +214,21 @@ fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool 
 /// The sessions that own the finding's znodes or wait for its lock.
 fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
     const MAX_WAITING: usize = 100;
-    let owners = finding.members.iter().filter_map(|path| revision.tree.get(path)?.stat().owner());
+    let owners = finding
+        .members
+        .iter()
+        .filter_map(|path| revision.tree.get(path)?.stat().owner());
     let waiting = match &finding.about {
-        FindingSubject::Lock(path) => {
-            views::waiting_sessions(revision, path).flatten().take(MAX_WAITING).collect()
-        }
+        FindingSubject::Lock(path) => views::waiting_sessions(revision, path)
+            .flatten()
+            .take(MAX_WAITING)
+            .collect(),
         FindingSubject::Sessions(sessions) => sessions.clone(),
         FindingSubject::Queue(_) | FindingSubject::Directory(_) => Vec::new(),
     };
     let mut known = HashSet::new();
-    owners.chain(waiting).filter(|session| known.insert(*session)).collect()
+    owners
+        .chain(waiting)
+        .filter(|session| known.insert(*session))
+        .collect()
 }

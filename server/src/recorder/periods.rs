@@ -49,8 +49,12 @@ pub(super) struct RecordedFile {
 impl Periods {
     /// Reads the periods of all files. Those that cannot be read leave a gap. Damaged ones are renamed.
     pub(super) fn load(folder: &Path) -> Self {
-        let paths = numbers(folder).into_iter().map(|number| file_path(folder, number));
-        let load = |path: PathBuf| match open_read_only(&path).and_then(|file| read_period(&file, &path)) {
+        let paths = numbers(folder)
+            .into_iter()
+            .map(|number| file_path(folder, number));
+        let load = |path: PathBuf| match open_read_only(&path)
+            .and_then(|file| read_period(&file, &path))
+        {
             Ok(file) => file,
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
@@ -60,7 +64,13 @@ impl Periods {
                 None
             }
         };
-        Self { files: paths.filter(|path| path.exists()).filter_map(load).collect(), ..Self::default() }
+        Self {
+            files: paths
+                .filter(|path| path.exists())
+                .filter_map(load)
+                .collect(),
+            ..Self::default()
+        }
     }
 
     /// The path of a new file. Its number is the highest, even if the files before it cannot be read.
@@ -72,7 +82,11 @@ impl Periods {
 
     /// Renames a damaged file, and turns its period into a gap.
     pub(super) fn set_aside(&mut self, path: &Path, error: &rusqlite::Error) {
-        let Some(file) = self.files.iter_mut().find(|file| file.path == path && !file.is_damaged) else {
+        let Some(file) = self
+            .files
+            .iter_mut()
+            .find(|file| file.path == path && !file.is_damaged)
+        else {
             return;
         };
         tracing::error!(path = %path.display(), %error, "a file of the recording is damaged; it was renamed");
@@ -81,17 +95,26 @@ impl Periods {
     }
 
     pub(super) fn is_readable(&self, path: &Path) -> bool {
-        self.files.iter().any(|file| file.path == path && !file.is_damaged)
+        self.files
+            .iter()
+            .any(|file| file.path == path && !file.is_damaged)
     }
 
     /// The intact files that begin by a time. Those from a clock that was ahead begin after the present.
     pub(super) fn readable_files(&self, now: Timestamp) -> Vec<RecordedFile> {
-        self.files.iter().filter(|file| !file.is_damaged && file.since <= now).cloned().collect()
+        self.files
+            .iter()
+            .filter(|file| !file.is_damaged && file.since <= now)
+            .cloned()
+            .collect()
     }
 
     /// The intact file that covers a time, or the last one before it. If the clock was set back, the newer one counts.
     pub(super) fn file_at(&self, at: Timestamp) -> Option<&RecordedFile> {
-        let earlier = self.files.iter().filter(|file| !file.is_damaged && file.since <= at);
+        let earlier = self
+            .files
+            .iter()
+            .filter(|file| !file.is_damaged && file.since <= at);
         earlier.max_by_key(|file| file.until.min(at))
     }
 
@@ -102,9 +125,14 @@ impl Periods {
             if !file.is_damaged {
                 return file.gaps.clone();
             }
-            vec![RecordingGap { since: file.since, until: Some(file.until), cause: DAMAGED_CAUSE.to_owned() }]
+            vec![RecordingGap {
+                since: file.since,
+                until: Some(file.until),
+                cause: DAMAGED_CAUSE.to_owned(),
+            }]
         });
-        let mut gaps: Vec<RecordingGap> = between.chain(within).chain(self.open_gap.clone()).collect();
+        let mut gaps: Vec<RecordingGap> =
+            between.chain(within).chain(self.open_gap.clone()).collect();
         gaps.sort_by_key(|gap| gap.since);
         gaps
     }
@@ -118,13 +146,28 @@ impl Periods {
         }
 
         let start = before.until.min(after.since);
-        let until =
-            later.iter().filter(|file| file.until >= start).map(|file| file.since.max(start)).min()?;
-        let since = earlier.iter().filter(|file| file.since <= until).map(|file| file.until.min(until)).max();
+        let until = later
+            .iter()
+            .filter(|file| file.until >= start)
+            .map(|file| file.since.max(start))
+            .min()?;
+        let since = earlier
+            .iter()
+            .filter(|file| file.since <= until)
+            .map(|file| file.until.min(until))
+            .max();
 
         let is_next = number(&after.path) <= number(&before.path) + 1;
-        let cause = after.cause.clone().filter(|_| is_next).unwrap_or_else(|| DAMAGED_CAUSE.to_owned());
-        Some(RecordingGap { since: since.map_or(start, |since| since.max(start)), until: Some(until), cause })
+        let cause = after
+            .cause
+            .clone()
+            .filter(|_| is_next)
+            .unwrap_or_else(|| DAMAGED_CAUSE.to_owned());
+        Some(RecordingGap {
+            since: since.map_or(start, |since| since.max(start)),
+            until: Some(until),
+            cause,
+        })
     }
 
     /// The files that cannot be read, the oldest first.
@@ -137,7 +180,10 @@ impl Periods {
             // The next start may be able to read the newest one.
             numbers.pop_last();
         }
-        numbers.into_iter().map(|number| file_path(folder, number)).collect()
+        numbers
+            .into_iter()
+            .map(|number| file_path(folder, number))
+            .collect()
     }
 
     /// Deletes unreadable files and then the oldest ones, but never the newest one. Returns whether enough of the disk is free.
@@ -146,14 +192,21 @@ impl Periods {
         let max_bytes = u64::from(limits.max_mib) * 1024 * 1024;
         let mut unreadable = self.unreadable_files(folder).into_iter();
         loop {
-            let has_room = folder_bytes(folder) <= max_bytes && free_bytes(folder) >= MIN_FREE_BYTES;
+            let has_room =
+                folder_bytes(folder) <= max_bytes && free_bytes(folder) >= MIN_FREE_BYTES;
             if !has_room && let Some(path) = unreadable.next() {
                 remove_file(&path);
                 continue;
             }
             // A file from a wrong clock may stay for long, and must not keep those after it.
-            let closed = self.files.split_last().map_or(&[][..], |(_, closed)| closed);
-            match closed.iter().position(|file| !has_room || file.until < oldest) {
+            let closed = self
+                .files
+                .split_last()
+                .map_or(&[][..], |(_, closed)| closed);
+            match closed
+                .iter()
+                .position(|file| !has_room || file.until < oldest)
+            {
                 Some(index) => remove_file(&self.files.remove(index).path),
                 None => return free_bytes(folder) >= MIN_FREE_BYTES,
             }
@@ -163,7 +216,9 @@ impl Periods {
 
 /// Deletes the whole recording.
 pub(super) fn remove_files(folder: &Path) {
-    numbers(folder).into_iter().for_each(|number| remove_file(&file_path(folder, number)));
+    numbers(folder)
+        .into_iter()
+        .for_each(|number| remove_file(&file_path(folder, number)));
 }
 
 /// Deletes a file with its journal, even if it is damaged.
@@ -182,12 +237,23 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
     let time = |row: &rusqlite::Row<'_>, column: usize| row.get(column).map(Timestamp);
     let mut gaps = file.prepare("SELECT since, until, cause FROM gap ORDER BY since")?;
     let gaps = gaps.query_map([], |row| {
-        Ok(RecordingGap { since: time(row, 0)?, until: Some(time(row, 1)?), cause: row.get(2)? })
+        Ok(RecordingGap {
+            since: time(row, 0)?,
+            until: Some(time(row, 1)?),
+            cause: row.get(2)?,
+        })
     })?;
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row("SELECT since, until, cause FROM period", [], |row| {
         let (since, until, cause) = (time(row, 0)?, time(row, 1)?, row.get(2)?);
-        Ok(Some(RecordedFile { path: path.to_owned(), since, until, cause, gaps, is_damaged: false }))
+        Ok(Some(RecordedFile {
+            path: path.to_owned(),
+            since,
+            until,
+            cause,
+            gaps,
+            is_damaged: false,
+        }))
     })
 }
 
@@ -208,7 +274,10 @@ pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
 /// The numbers of all files, also of those that cannot be read.
 fn numbers(folder: &Path) -> BTreeSet<u32> {
     let entries = read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| number(&entry.path())).filter(|number| *number > 0).collect()
+    entries
+        .map(|entry| number(&entry.path()))
+        .filter(|number| *number > 0)
+        .collect()
 }
 
 fn file_path(folder: &Path, number: u32) -> PathBuf {
@@ -217,12 +286,16 @@ fn file_path(folder: &Path, number: u32) -> PathBuf {
 
 /// 0 if the name is not a number.
 fn number(path: &Path) -> u32 {
-    path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).unwrap_or_default()
+    path.file_stem()
+        .and_then(|stem| stem.to_str()?.parse().ok())
+        .unwrap_or_default()
 }
 
 pub(super) fn folder_bytes(folder: &Path) -> u64 {
     let entries = read_dir(folder).into_iter().flatten().flatten();
-    entries.filter_map(|entry| Some(entry.metadata().ok()?.len())).sum()
+    entries
+        .filter_map(|entry| Some(entry.metadata().ok()?.len()))
+        .sum()
 }
 
 fn free_bytes(folder: &Path) -> u64 {

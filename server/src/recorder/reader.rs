@@ -40,7 +40,11 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
     let mut moment = read_common(&file, at)?;
-    for record in read_znodes(&file, "since <= ?1 AND (until IS NULL OR until > ?1)", params![at.0])? {
+    for record in read_znodes(
+        &file,
+        "since <= ?1 AND (until IS NULL OR until > ?1)",
+        params![at.0],
+    )? {
         let mut znode = record.znode;
         // These may describe a later state of the same znode.
         znode.held_since = znode.held_since.filter(|since| *since <= at);
@@ -52,7 +56,9 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
     let mut samples = file.prepare(sql)?;
     let samples = samples.query_map([at.0], |row| row.get::<_, Option<String>>(0))?;
     for sample in samples {
-        moment.queues.extend(sample?.and_then(|sample| serde_json::from_str::<Queue>(&sample).ok()));
+        moment
+            .queues
+            .extend(sample?.and_then(|sample| serde_json::from_str::<Queue>(&sample).ok()));
     }
     Ok(moment)
 }
@@ -72,9 +78,11 @@ pub(super) fn read_lock(
     for record in read_znodes(&file, directory, params![parent, lock.name(), to.0])? {
         moment.znodes.insert(record.path, record.znode);
     }
-    let contenders =
-        "lock = (SELECT id FROM value WHERE value = ?1) AND since < ?3 AND (until IS NULL OR until > ?2)";
-    Ok((read_znodes(&file, contenders, params![path, from.0, to.0])?, moment))
+    let contenders = "lock = (SELECT id FROM value WHERE value = ?1) AND since < ?3 AND (until IS NULL OR until > ?2)";
+    Ok((
+        read_znodes(&file, contenders, params![path, from.0, to.0])?,
+        moment,
+    ))
 }
 
 /// The nearest time at which a contender of a visible lock joined or ended.
@@ -91,7 +99,8 @@ pub(super) fn nearest_change(
         Direction::Previous => ("<", "DESC"),
     };
     // Contenders that were copied from the previous file joined earlier.
-    let is_contender = "lock IS NOT NULL AND (?2 IS NULL OR lock = (SELECT id FROM value WHERE value = ?2))";
+    let is_contender =
+        "lock IS NOT NULL AND (?2 IS NULL OR lock = (SELECT id FROM value WHERE value = ?2))";
     let sql = format!(
         "SELECT value, name, at FROM (
              SELECT directory, name, since AS at FROM znode
@@ -103,7 +112,9 @@ pub(super) fn nearest_change(
     let mut changes = file.prepare(&sql)?;
     let lock = lock.map(|lock| lock.as_str().as_bytes());
     loop {
-        let page = changes.query_map(params![from.0, lock], |row| Ok((read_path(row)?, row.get(2)?)))?;
+        let page = changes.query_map(params![from.0, lock], |row| {
+            Ok((read_path(row)?, row.get(2)?))
+        })?;
         let page: Vec<(ZnodePath, i64)> = page.collect::<rusqlite::Result<_>>()?;
         if let Some((_, at)) = page.iter().find(|(path, _)| is_visible(path)) {
             return Ok(Some(Timestamp(*at)));
@@ -119,16 +130,24 @@ pub(super) fn nearest_change(
 fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
     let sql = "SELECT recipes FROM declaration WHERE since <= ? ORDER BY since DESC LIMIT 1";
     let recipes: Option<String> = file.query_row(sql, [at.0], |row| row.get(0)).optional()?;
-    let recipes: Vec<Declaration> =
-        recipes.and_then(|recipes| serde_json::from_str(&recipes).ok()).unwrap_or_default();
-    let declarations = recipes.into_iter().fold(Declarations::default(), |all, recipe| {
-        let declared = DeclaredRecipe::new(recipe).and_then(|declared| all.clone().with(declared));
-        declared.unwrap_or(all)
-    });
+    let recipes: Vec<Declaration> = recipes
+        .and_then(|recipes| serde_json::from_str(&recipes).ok())
+        .unwrap_or_default();
+    let declarations = recipes
+        .into_iter()
+        .fold(Declarations::default(), |all, recipe| {
+            let declared =
+                DeclaredRecipe::new(recipe).and_then(|declared| all.clone().with(declared));
+            declared.unwrap_or(all)
+        });
     let mut clients = file.prepare("SELECT session, address FROM client")?;
     let clients = clients.query_map([], |row| Ok((SessionId(row.get(0)?), row.get(1)?)))?;
     let clients = clients.collect::<rusqlite::Result<BTreeMap<_, _>>>()?;
-    Ok(RecordedMoment { declarations: Arc::new(declarations), clients, ..RecordedMoment::default() })
+    Ok(RecordedMoment {
+        declarations: Arc::new(declarations),
+        clients,
+        ..RecordedMoment::default()
+    })
 }
 
 fn read_znodes(
@@ -146,7 +165,10 @@ fn read_znodes(
     );
     let mut records = file.prepare(&sql)?;
     let records = records.query_map(parameters, |row| {
-        let time = |column: usize| row.get::<_, Option<i64>>(column).map(|at| at.map(Timestamp));
+        let time = |column: usize| {
+            row.get::<_, Option<i64>>(column)
+                .map(|at| at.map(Timestamp))
+        };
         let data: Option<Vec<u8>> = row.get(4)?;
         let data: Arc<[u8]> = data.unwrap_or_default().into();
         let ctime: i64 = row.get(8)?;
@@ -163,13 +185,19 @@ fn read_znodes(
         };
         let recipe: Option<Vec<u8>> = row.get(3)?;
         let znode = RecordedZnode {
-            record: Record { stat, data, readable: row.get(5)? },
+            record: Record {
+                stat,
+                data,
+                readable: row.get(5)?,
+            },
             recipe: recipe.and_then(|recipe| serde_json::from_slice(&recipe).ok()),
             lock: parse_path(row.get(2)?),
             held_since: time(13)?,
             stalled_since: time(14)?,
         };
-        let end = row.get::<_, Option<u8>>(18)?.and_then(|end| ENDS.get(usize::from(end)).copied());
+        let end = row
+            .get::<_, Option<u8>>(18)?
+            .and_then(|end| ENDS.get(usize::from(end)).copied());
         Ok(ZnodeRecord {
             path: read_path(row)?,
             znode,

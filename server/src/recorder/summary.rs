@@ -43,8 +43,13 @@ impl SummaryDatabase {
     /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
     pub(super) fn open(data_dir: &Path, cluster: &str) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
-        let opened = open_file(&path)
-            .or_else(|error| if is_damage(&error) { replace_file(&path) } else { Err(error) });
+        let opened = open_file(&path).or_else(|error| {
+            if is_damage(&error) {
+                replace_file(&path)
+            } else {
+                Err(error)
+            }
+        });
         let connection = opened.or_else(|error| {
             let error = error_chain(&error);
             tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
@@ -58,7 +63,10 @@ impl SummaryDatabase {
         })
     }
 
-    pub(super) fn read<T>(&self, query: impl Fn(&Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
+    pub(super) fn read<T>(
+        &self,
+        query: impl Fn(&Connection) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
         self.run(|connection| query(connection))
     }
 
@@ -85,7 +93,8 @@ impl SummaryDatabase {
     /// Returns whether everything was written. Otherwise nothing was.
     pub(super) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
         let result = self.run(|connection| {
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let transaction =
+                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             change(&transaction)?;
             transaction.commit()
         });
@@ -155,7 +164,10 @@ mod tests {
         let file = folder.path().join("history/test").join(FILE);
         drop(SummaryDatabase::open(folder.path(), "test").unwrap());
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        assert_eq!((mode(&folder.path().join("history")), mode(&file)), (0o700, 0o600));
+        assert_eq!(
+            (mode(&folder.path().join("history")), mode(&file)),
+            (0o700, 0o600)
+        );
         std::fs::write(&file, [7; 10_000]).unwrap();
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
         assert!(database.write(insert_path));

@@ -23,13 +23,28 @@ fn contender(number: i64) -> ZnodePath {
 
 fn put(tree: &mut Tree, path: &ZnodePath, czxid: i64, session: i64) {
     let ctime = Timestamp(czxid * 10);
-    let stat = Stat { czxid: Zxid(czxid), ctime, mtime: ctime, ephemeral_owner: session, ..Stat::default() };
-    tree.put(path, Record { stat, ..Record::default() });
+    let stat = Stat {
+        czxid: Zxid(czxid),
+        ctime,
+        mtime: ctime,
+        ephemeral_owner: session,
+        ..Stat::default()
+    };
+    tree.put(
+        path,
+        Record {
+            stat,
+            ..Record::default()
+        },
+    );
 }
 
 /// The state before, with and after the first of two contenders, one second apart.
 fn revisions() -> [Revision; 3] {
-    let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
+    let info = ClusterInfo {
+        status: ClusterStatus::Live,
+        ..ClusterInfo::default()
+    };
     let empty = Revision::first(info.clone(), Timestamp(1_000));
     let mut tree = Tree::default();
     put(&mut tree, &path("/l"), 1, 0);
@@ -60,30 +75,67 @@ fn file_describes_each_recorded_moment() {
     for pair in revisions.windows(2) {
         record(&mut file, &pair[0], &pair[1]);
     }
-    let queue = Queue { path: path("/q"), depth: 3, ..Queue::default() };
-    file.add_sample(&queue.path, Timestamp(2_000), Some(&queue)).unwrap();
-    file.add_sample(&queue.path, Timestamp(3_000), None).unwrap();
+    let queue = Queue {
+        path: path("/q"),
+        depth: 3,
+        ..Queue::default()
+    };
+    file.add_sample(&queue.path, Timestamp(2_000), Some(&queue))
+        .unwrap();
+    file.add_sample(&queue.path, Timestamp(3_000), None)
+        .unwrap();
     file.commit(Timestamp(4_000)).unwrap();
 
-    let locks = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
+    let locks = View::Locks {
+        query: String::new(),
+        sort: LockSort::Path,
+        limit: 10,
+    };
     for (live, queues) in [(&revisions[1], vec![queue]), (&revisions[2], Vec::new())] {
         let moment = read_moment(&db, live.at).unwrap();
         assert_eq!(moment.queues, queues);
         let rebuilt = Revision::recorded(live.info.clone(), live.at, moment);
-        for view in [&locks, &View::Waits, &View::Sessions { query: String::new(), limit: 10 }] {
-            assert_eq!(view_content(&rebuilt, view), view_content(live, view), "{view:?} at {}", live.at);
+        for view in [
+            &locks,
+            &View::Waits,
+            &View::Sessions {
+                query: String::new(),
+                limit: 10,
+            },
+        ] {
+            assert_eq!(
+                view_content(&rebuilt, view),
+                view_content(live, view),
+                "{view:?} at {}",
+                live.at
+            );
         }
     }
-    assert!(read_moment(&db, Timestamp(1_600)).unwrap().znodes.is_empty());
+    assert!(
+        read_moment(&db, Timestamp(1_600))
+            .unwrap()
+            .znodes
+            .is_empty()
+    );
 
     let step = |from: i64, direction, is_visible: bool| {
-        nearest_change(&db, Timestamp(from), direction, Some(&path("/l")), &|_| is_visible).unwrap()
+        nearest_change(&db, Timestamp(from), direction, Some(&path("/l")), &|_| {
+            is_visible
+        })
+        .unwrap()
     };
     assert_eq!(step(0, Direction::Next, true), Some(Timestamp(2_000)));
     assert_eq!(step(2_000, Direction::Next, true), Some(Timestamp(3_000)));
-    assert_eq!(step(3_000, Direction::Previous, true), Some(Timestamp(2_000)));
+    assert_eq!(
+        step(3_000, Direction::Previous, true),
+        Some(Timestamp(2_000))
+    );
     assert_eq!(step(3_000, Direction::Next, true), None);
-    assert_eq!(step(0, Direction::Next, false), None, "hidden contenders don't count");
+    assert_eq!(
+        step(0, Direction::Next, false),
+        None,
+        "hidden contenders don't count"
+    );
 }
 
 #[test]
@@ -99,7 +151,8 @@ fn timeline_continues_in_the_next_file() {
     let mut rows = first.take_rows();
     for change in RecordedChanges::all(&both).znodes {
         let row = rows.remove(&change.path).unwrap();
-        next.insert(&change.path, &change.after.unwrap(), row).unwrap();
+        next.insert(&change.path, &change.after.unwrap(), row)
+            .unwrap();
     }
     record(&mut next, &both, &second);
     next.commit(Timestamp(4_000)).unwrap();
@@ -114,14 +167,28 @@ fn timeline_continues_in_the_next_file() {
     let timeline = records.timeline(10, |path| views::lock_member(&revision, &lock, path));
     let times = |contender: &RecordedContender| {
         let ms = |time: Option<Timestamp>| time.map(|time| time.0);
-        (contender.joined.0, ms(contender.acquired), ms(contender.ended), contender.observed)
+        (
+            contender.joined.0,
+            ms(contender.acquired),
+            ms(contender.ended),
+            contender.observed,
+        )
     };
-    let expected = [(2_000, Some(2_000), Some(3_000), true), (2_000, Some(3_000), None, true)];
-    assert_eq!(timeline.contenders.iter().map(times).collect::<Vec<_>>(), expected);
+    let expected = [
+        (2_000, Some(2_000), Some(3_000), true),
+        (2_000, Some(3_000), None, true),
+    ];
+    assert_eq!(
+        timeline.contenders.iter().map(times).collect::<Vec<_>>(),
+        expected
+    );
     assert_eq!(timeline.contenders[1].client.as_deref(), Some("10.0.0.7:5"));
     assert_eq!(timeline.durations.acquisitions, 2);
     assert_eq!(timeline.durations.held.map(|held| held.max_ms), Some(1_000));
-    assert_eq!(timeline.durations.waited.map(|waited| waited.max_ms), Some(1_000));
+    assert_eq!(
+        timeline.durations.waited.map(|waited| waited.max_ms),
+        Some(1_000)
+    );
     assert_eq!(timeline.durations.hand_over, None);
 }
 
@@ -136,7 +203,14 @@ fn damaged_files_are_deleted_to_make_room() {
     let exist = || ["000001.damaged", "000002.damaged"].map(|name| folder.join(name).exists());
     assert_eq!((periods.files.len(), exist()), (0, [true, true]));
     assert_eq!(periods.next_path(folder), folder.join("000003.db"));
-    periods.make_room(folder, History { keep_days: 1, max_mib: 0 }, Timestamp(0));
+    periods.make_room(
+        folder,
+        History {
+            keep_days: 1,
+            max_mib: 0,
+        },
+        Timestamp(0),
+    );
     assert_eq!(exist(), [false, true], "the newest one stays");
 }
 
@@ -159,28 +233,55 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
         file(400, 500, Some("restarted")),
         file(450, 600, Some("clock set back")),
     ];
-    let periods = Periods { files, ..Periods::default() };
+    let periods = Periods {
+        files,
+        ..Periods::default()
+    };
     let gaps = periods.gaps();
-    let gaps: Vec<_> = gaps.iter().map(|gap| (gap.since.0, gap.until.unwrap().0, &*gap.cause)).collect();
-    assert_eq!(gaps, [(300, 400, "restarted"), (450, 450, "clock set back")]);
+    let gaps: Vec<_> = gaps
+        .iter()
+        .map(|gap| (gap.since.0, gap.until.unwrap().0, &*gap.cause))
+        .collect();
+    assert_eq!(
+        gaps,
+        [(300, 400, "restarted"), (450, 450, "clock set back")]
+    );
     let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
-    assert_eq!([99, 100, 350, 449, 470].map(since), [None, Some(100), Some(200), Some(400), Some(450)]);
+    assert_eq!(
+        [99, 100, 350, 449, 470].map(since),
+        [None, Some(100), Some(200), Some(400), Some(450)]
+    );
 }
 
 #[test]
 fn wrong_clock_hides_no_recorded_time() {
     for wrong in [(9_000, 9_025), (10, 35)] {
-        let files = vec![file(100, 200, None), file(wrong.0, wrong.1, None), file(300, 400, None)];
-        let periods = Periods { files, ..Periods::default() };
+        let files = vec![
+            file(100, 200, None),
+            file(wrong.0, wrong.1, None),
+            file(300, 400, None),
+        ];
+        let periods = Periods {
+            files,
+            ..Periods::default()
+        };
 
-        let gaps = periods.gaps().into_iter().map(|gap| (gap.since.0, gap.until.unwrap().0));
+        let gaps = periods
+            .gaps()
+            .into_iter()
+            .map(|gap| (gap.since.0, gap.until.unwrap().0));
         assert_eq!(
-            gaps.filter(|(since, until)| since < until).collect::<Vec<_>>(),
+            gaps.filter(|(since, until)| since < until)
+                .collect::<Vec<_>>(),
             [(200, 300)],
             "{wrong:?}"
         );
         let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
-        assert_eq!([150, 250, 350].map(since), [Some(100), Some(100), Some(300)], "{wrong:?}");
+        assert_eq!(
+            [150, 250, 350].map(since),
+            [Some(100), Some(100), Some(300)],
+            "{wrong:?}"
+        );
     }
 }
 
@@ -193,8 +294,25 @@ fn file_from_the_future_does_not_keep_older_ones() {
         path: folder.path().join(format!("{number:06}.db")),
         ..file(day * DAY_MS, day * DAY_MS + 1, None)
     });
-    let mut periods = Periods { files: files.collect(), ..Periods::default() };
+    let mut periods = Periods {
+        files: files.collect(),
+        ..Periods::default()
+    };
 
-    periods.make_room(folder.path(), History { keep_days: 2, max_mib: 1 }, Timestamp(10 * DAY_MS));
-    assert_eq!(periods.files.iter().map(|file| file.since.0 / DAY_MS).collect::<Vec<_>>(), [400, 9, 10]);
+    periods.make_room(
+        folder.path(),
+        History {
+            keep_days: 2,
+            max_mib: 1,
+        },
+        Timestamp(10 * DAY_MS),
+    );
+    assert_eq!(
+        periods
+            .files
+            .iter()
+            .map(|file| file.since.0 / DAY_MS)
+            .collect::<Vec<_>>(),
+        [400, 9, 10]
+    );
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
-use zooscope_protocol::history::{LockDurations, LockTimeline, Percentiles, RecordedContender, RecordingGap};
+use zooscope_protocol::history::{
+    LockDurations, LockTimeline, Percentiles, RecordedContender, RecordingGap,
+};
 use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::reader::ZnodeRecord;
@@ -40,24 +42,52 @@ impl LockRecords {
 
     /// Whether a contender has not ended yet, so that later files must be read.
     pub(super) fn has_open(&self) -> bool {
-        self.contenders.values().any(|contender| contender.until.is_none())
+        self.contenders
+            .values()
+            .any(|contender| contender.until.is_none())
     }
 
     /// Adds the records of the next file. `until` is the end of the one before.
-    pub(super) fn add(&mut self, records: Vec<ZnodeRecord>, moment: RecordedMoment, until: Timestamp) {
+    pub(super) fn add(
+        &mut self,
+        records: Vec<ZnodeRecord>,
+        moment: RecordedMoment,
+        until: Timestamp,
+    ) {
         // A contender that is not in the next file ended between the two.
-        for contender in self.contenders.values_mut().filter(|contender| contender.until.is_none()) {
+        for contender in self
+            .contenders
+            .values_mut()
+            .filter(|contender| contender.until.is_none())
+        {
             (contender.until, contender.is_end_observed) = (Some(until), false);
         }
-        let RecordedMoment { declarations, znodes, clients, .. } = moment;
+        let RecordedMoment {
+            declarations,
+            znodes,
+            clients,
+            ..
+        } = moment;
         self.moment.declarations = declarations;
         self.moment.znodes.extend(znodes);
         self.moment.clients.extend(clients);
         for record in records {
-            self.moment.znodes.insert(record.path.clone(), record.znode.clone());
-            let ZnodeRecord { acquired, is_observed, until, end, .. } = record;
+            self.moment
+                .znodes
+                .insert(record.path.clone(), record.znode.clone());
+            let ZnodeRecord {
+                acquired,
+                is_observed,
+                until,
+                end,
+                ..
+            } = record;
             let key = (record.path.clone(), record.znode.record.stat.creation());
-            if self.contenders.get(&key).is_some_and(|earlier| !continues(earlier, &record)) {
+            if self
+                .contenders
+                .get(&key)
+                .is_some_and(|earlier| !continues(earlier, &record))
+            {
                 self.superseded.extend(self.contenders.remove(&key));
             }
 
@@ -76,17 +106,34 @@ impl LockRecords {
     }
 
     /// The timeline with at most `limit` contenders. `member` finds those that the caller may see.
-    pub fn timeline(self, limit: usize, member: impl Fn(&ZnodePath) -> Option<Member>) -> LockTimeline {
-        let Self { lock, from, to, gaps, contenders, superseded, .. } = self;
-        let visible = superseded.into_iter().chain(contenders.into_values()).filter_map(|contender| {
-            let member = member(&contender.path)?;
-            Some((contender, member))
-        });
+    pub fn timeline(
+        self,
+        limit: usize,
+        member: impl Fn(&ZnodePath) -> Option<Member>,
+    ) -> LockTimeline {
+        let Self {
+            lock,
+            from,
+            to,
+            gaps,
+            contenders,
+            superseded,
+            ..
+        } = self;
+        let visible = superseded
+            .into_iter()
+            .chain(contenders.into_values())
+            .filter_map(|contender| {
+                let member = member(&contender.path)?;
+                Some((contender, member))
+            });
         let contenders = merge_semaphore_znodes(&lock, visible.collect());
         let durations = durations(&contenders, from, to);
         let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
-        let mut contenders: Vec<RecordedContender> =
-            contenders.into_iter().map(|(record, member)| recorded_contender(&record, member)).collect();
+        let mut contenders: Vec<RecordedContender> = contenders
+            .into_iter()
+            .map(|(record, member)| recorded_contender(&record, member))
+            .collect();
         let left_out = contenders.len().saturating_sub(limit);
         if left_out > 0 {
             contenders.sort_by_key(|contender| contender.joined.0.saturating_sub(end(contender).0));
@@ -94,16 +141,28 @@ impl LockRecords {
         }
         contenders.sort_by(|a, b| (a.joined, &a.name).cmp(&(b.joined, &b.name)));
         let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
-        LockTimeline { path: lock, from, to, contenders, left_out, gaps, durations, long_wait_ms: None }
+        LockTimeline {
+            path: lock,
+            from,
+            to,
+            contenders,
+            left_out,
+            gaps,
+            durations,
+            long_wait_ms: None,
+        }
     }
 }
 
 /// Whether a record describes the same wait or hold as an earlier one of its znode. It does not if the znode was gone in between, or
 /// if a holder waits again.
 fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
-    let was_gone = earlier.is_end_observed && earlier.until.is_some_and(|until| until < record.since);
+    let was_gone =
+        earlier.is_end_observed && earlier.until.is_some_and(|until| until < record.since);
     let waits_again = earlier.acquired.is_some()
-        && record.acquired.is_none_or(|at| at > record.since.max(earlier.until.unwrap_or(at)));
+        && record
+            .acquired
+            .is_none_or(|at| at > record.since.max(earlier.until.unwrap_or(at)));
     !was_gone && !waits_again
 }
 
@@ -131,14 +190,18 @@ fn merge_semaphore_znodes(
         let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
         path != lock && path.parent().is_some_and(is_part)
     };
-    let (requests, mut merged): (Vec<_>, Vec<_>) =
-        contenders.into_iter().partition(|(contender, _)| is_request(&contender.path));
+    let (requests, mut merged): (Vec<_>, Vec<_>) = contenders
+        .into_iter()
+        .partition(|(contender, _)| is_request(&contender.path));
     let leases = merged.iter().enumerate();
-    let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> =
-        leases.map(|(index, (lease, member))| ((member.session, lease.since), index)).collect();
+    let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> = leases
+        .map(|(index, (lease, member))| ((member.session, lease.since), index))
+        .collect();
     for (request, member) in requests {
         let (since, until) = (request.since, request.until.unwrap_or(Timestamp(i64::MAX)));
-        let lease = leases.range((member.session, since)..=(member.session, until)).next();
+        let lease = leases
+            .range((member.session, since)..=(member.session, until))
+            .next();
         match lease.and_then(|(_, index)| merged.get_mut(*index)) {
             Some((lease, _)) => lease.since = since,
             None => merged.push((request, member)),
@@ -148,31 +211,50 @@ fn merge_semaphore_znodes(
 }
 
 /// Counts only durations whose start and end were observed.
-fn durations(contenders: &[(ZnodeRecord, Member)], from: Timestamp, to: Timestamp) -> LockDurations {
+fn durations(
+    contenders: &[(ZnodeRecord, Member)],
+    from: Timestamp,
+    to: Timestamp,
+) -> LockDurations {
     let is_in_range = |at: Timestamp| from <= at && at < to;
     let (mut held, mut waited, mut hand_over) = (Vec::new(), Vec::new(), Vec::new());
     let records = || contenders.iter().map(|(record, _)| record);
-    let mut released: Vec<Timestamp> =
-        records().filter_map(|record| record.acquired.and(record.until)).collect();
+    let mut released: Vec<Timestamp> = records()
+        .filter_map(|record| record.acquired.and(record.until))
+        .collect();
     released.sort_unstable();
     let mut acquisitions = 0;
     for record in records() {
-        let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else { continue };
+        let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else {
+            continue;
+        };
         acquisitions += 1;
         if !record.is_observed {
             continue;
         }
         waited.push(record.since.millis_until(acquired));
         held.extend(
-            record.until.filter(|_| record.is_end_observed).map(|ended| acquired.millis_until(ended)),
+            record
+                .until
+                .filter(|_| record.is_end_observed)
+                .map(|ended| acquired.millis_until(ended)),
         );
-        let before = released.partition_point(|at| *at <= acquired).checked_sub(1);
-        let before = before.map(|index| released[index]).filter(|at| record.since <= *at);
+        let before = released
+            .partition_point(|at| *at <= acquired)
+            .checked_sub(1);
+        let before = before
+            .map(|index| released[index])
+            .filter(|at| record.since <= *at);
         hand_over.extend(before.map(|at| at.millis_until(acquired)));
     }
     // With most recipes the first waiter holds as soon as the holder is gone.
     let hand_over = percentiles(hand_over).filter(|hand_over| hand_over.max_ms > 0);
-    LockDurations { acquisitions, held: percentiles(held), waited: percentiles(waited), hand_over }
+    LockDurations {
+        acquisitions,
+        held: percentiles(held),
+        waited: percentiles(waited),
+        hand_over,
+    }
 }
 
 /// `None` without durations.
@@ -180,7 +262,12 @@ fn percentiles(mut durations: Vec<u64>) -> Option<Percentiles> {
     durations.sort_unstable();
     let max_ms = *durations.last()?;
     let at = |percent: usize| durations[(durations.len() * percent).div_ceil(100) - 1];
-    Some(Percentiles { p50_ms: at(50), p95_ms: at(95), p99_ms: at(99), max_ms })
+    Some(Percentiles {
+        p50_ms: at(50),
+        p95_ms: at(95),
+        p99_ms: at(99),
+        max_ms,
+    })
 }
 
 #[cfg(test)]
@@ -194,6 +281,9 @@ mod tests {
         };
         assert_eq!(summarize(Vec::new()), None);
         assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
-        assert_eq!(summarize((1..=200).rev().collect()), Some((100, 190, 198, 200)));
+        assert_eq!(
+            summarize((1..=200).rev().collect()),
+            Some((100, 190, 198, 200))
+        );
     }
 }

@@ -93,7 +93,11 @@ impl RecordingThread {
         let cause = "The console was not running.".to_owned();
         let mut periods = recorder.periods.lock();
         let last = periods.file_at(clock::now()).map(|file| file.until);
-        periods.open_gap = last.map(|since| RecordingGap { since, until: None, cause: cause.clone() });
+        periods.open_gap = last.map(|since| RecordingGap {
+            since,
+            until: None,
+            cause: cause.clone(),
+        });
         drop(periods);
         Self {
             recorder,
@@ -119,7 +123,9 @@ impl RecordingThread {
             match self.revisions.try_recv() {
                 Ok(revision) => self.receive(revision),
                 Err(TryRecvError::Empty) => {
-                    self.seen_until = self.seen_until.max(Timestamp(clock::now().0 - MAX_DELAY_MS));
+                    self.seen_until = self
+                        .seen_until
+                        .max(Timestamp(clock::now().0 - MAX_DELAY_MS));
                     std::thread::sleep(POLL_INTERVAL);
                 }
                 Err(TryRecvError::Disconnected) => break,
@@ -148,14 +154,24 @@ impl RecordingThread {
     fn record(&mut self, missed: u64) -> Result<(), Error> {
         let (newest, at) = (self.newest.clone(), self.seen_until);
         self.check_rollback();
-        let Some(recording) = &mut self.recording else { return self.resume() };
+        let Some(recording) = &mut self.recording else {
+            return self.resume();
+        };
         let mut periods = self.recorder.periods.lock();
         periods.dropped += missed;
         if newest.info.status != ClusterStatus::Live {
-            let stale_ms = self.mirror.stats().stale_ms.and_then(|ms| i64::try_from(ms).ok());
+            let stale_ms = self
+                .mirror
+                .stats()
+                .stale_ms
+                .and_then(|ms| i64::try_from(ms).ok());
             let since = Timestamp(at.0 - stale_ms.unwrap_or_default()).max(recording.since);
             let cause = "The console was not connected to ZooKeeper.".to_owned();
-            periods.open_gap.get_or_insert(RecordingGap { since, until: None, cause });
+            periods.open_gap.get_or_insert(RecordingGap {
+                since,
+                until: None,
+                cause,
+            });
             return Ok(());
         }
         let slow = (missed > 0).then(|| RecordingGap {
@@ -163,7 +179,10 @@ impl RecordingThread {
             until: None,
             cause: format!("The disk was too slow to record {missed} revisions."),
         });
-        let gap = periods.open_gap.take().or(slow).map(|gap| RecordingGap { until: Some(at), ..gap });
+        let gap = periods.open_gap.take().or(slow).map(|gap| RecordingGap {
+            until: Some(at),
+            ..gap
+        });
         if let (Some(gap), Some(file)) = (&gap, periods.files.last_mut()) {
             file.gaps.push(gap.clone());
             recording.file.add_gap(gap)?;
@@ -182,12 +201,19 @@ impl RecordingThread {
             recording.file.acquire(path, at, is_observed)?;
         }
         if newest.declarations() != recording.revision.declarations() {
-            recording.file.add_declarations(at, newest.declarations().iter())?;
+            recording
+                .file
+                .add_declarations(at, newest.declarations().iter())?;
         }
         if !Arc::ptr_eq(&newest.session_report, &recording.revision.session_report) {
             for (session, client) in &newest.session_report.clients {
-                let address = client.client.as_ref().filter(|_| newest.owns_znodes(*session));
-                if let Some(address) = address.filter(|address| self.clients.get(session) != Some(*address)) {
+                let address = client
+                    .client
+                    .as_ref()
+                    .filter(|_| newest.owns_znodes(*session));
+                if let Some(address) =
+                    address.filter(|address| self.clients.get(session) != Some(*address))
+                {
                     recording.file.add_client(*session, address)?;
                     self.clients.insert(*session, address.clone());
                 }
@@ -206,7 +232,11 @@ impl RecordingThread {
             // The recording stores the addresses of clients.
             self.session_info.request_sessions();
         }
-        let result = if self.recording.is_some() { self.commit() } else { self.resume() };
+        let result = if self.recording.is_some() {
+            self.commit()
+        } else {
+            self.resume()
+        };
         if let Err(error) = result {
             self.fail(&error);
         }
@@ -215,11 +245,17 @@ impl RecordingThread {
     /// Begins a file if the mirror is live and the pause after an error is over.
     fn resume(&mut self) -> Result<(), Error> {
         let is_live = self.newest.info.status == ClusterStatus::Live;
-        if is_live && Instant::now() >= self.next_attempt { self.begin_file() } else { Ok(()) }
+        if is_live && Instant::now() >= self.next_attempt {
+            self.begin_file()
+        } else {
+            Ok(())
+        }
     }
 
     fn commit(&mut self) -> Result<(), Error> {
-        let Some(recording) = &mut self.recording else { return Ok(()) };
+        let Some(recording) = &mut self.recording else {
+            return Ok(());
+        };
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(recording.file.commit(recording.until)?);
         }
@@ -252,13 +288,18 @@ impl RecordingThread {
             return Err(Error::DiskFull);
         }
         let path = self.recorder.periods.lock().next_path(folder);
-        self.write_first_state(&path).inspect_err(|_| remove_file(&path))
+        self.write_first_state(&path)
+            .inspect_err(|_| remove_file(&path))
     }
 
     fn write_first_state(&mut self, path: &Path) -> Result<(), Error> {
         let (revision, since) = (self.newest.clone(), self.seen_until);
         // Carry over the times from the previous file.
-        let mut rows = self.recording.as_mut().map(|full| full.file.take_rows()).unwrap_or_default();
+        let mut rows = self
+            .recording
+            .as_mut()
+            .map(|full| full.file.take_rows())
+            .unwrap_or_default();
         let mut file = RecordingFile::create(path, since, self.cause.as_deref())?;
         let RecordedChanges { znodes, acquired } = RecordedChanges::all(&revision);
         for change in znodes {
@@ -270,7 +311,8 @@ impl RecordingThread {
             }
         }
         file.add_declarations(since, revision.declarations().iter())?;
-        self.clients.retain(|session, _| revision.owns_znodes(*session));
+        self.clients
+            .retain(|session, _| revision.owns_znodes(*session));
         for (session, address) in &self.clients {
             file.add_client(*session, address)?;
         }
@@ -302,14 +344,24 @@ impl RecordingThread {
     }
 
     fn fail(&mut self, error: &Error) {
-        let cause = format!("The recording could not be written: {}.", error_chain(error));
+        let cause = format!(
+            "The recording could not be written: {}.",
+            error_chain(error)
+        );
         if self.cause.as_ref() != Some(&cause) {
             let cluster = &self.newest.info.name;
             tracing::error!(cluster, error = %error_chain(error), "cannot record the history; trying again");
         }
         let mut periods = self.recorder.periods.lock();
-        let since = periods.files.last().map_or(self.seen_until, |file| file.until);
-        periods.open_gap = Some(RecordingGap { since, until: None, cause: cause.clone() });
+        let since = periods
+            .files
+            .last()
+            .map_or(self.seen_until, |file| file.until);
+        periods.open_gap = Some(RecordingGap {
+            since,
+            until: None,
+            cause: cause.clone(),
+        });
         drop(periods);
         self.recording = None;
         self.cause = Some(cause);
@@ -324,15 +376,20 @@ impl RecordingThread {
         {
             let cause = DAMAGED_CAUSE.to_owned();
             self.cause = Some(cause.clone());
-            periods.open_gap.get_or_insert(RecordingGap { since: recording.until, until: None, cause });
+            periods.open_gap.get_or_insert(RecordingGap {
+                since: recording.until,
+                until: None,
+                cause,
+            });
         }
     }
 
     /// Begins a new file if ZooKeeper went back to an earlier state: in one file, a holder never waits again.
     fn check_rollback(&mut self) {
         let rollback = self.newest.info.rollback;
-        let is_new =
-            |recording: &mut Recording| rollback.is_some() && rollback != recording.revision.info.rollback;
+        let is_new = |recording: &mut Recording| {
+            rollback.is_some() && rollback != recording.revision.info.rollback
+        };
         if let Some(mut recording) = self.recording.take_if(is_new) {
             recording.file.commit(recording.until).ok();
             self.cause = Some("ZooKeeper went back to an earlier state.".to_owned());
@@ -349,11 +406,21 @@ impl RecordingThread {
             return;
         }
         let direction = if drift > 0 { "forward" } else { "back" };
-        let cause = format!("The clock of the console was set {direction} by {} s.", drift.abs() / 1_000);
-        tracing::warn!(cluster = self.newest.info.name, "{cause} The recording continues in a new file.");
+        let cause = format!(
+            "The clock of the console was set {direction} by {} s.",
+            drift.abs() / 1_000
+        );
+        tracing::warn!(
+            cluster = self.newest.info.name,
+            "{cause} The recording continues in a new file."
+        );
         if let Some(mut recording) = self.recording.take() {
             recording.file.commit(recording.until).ok();
-            let gap = RecordingGap { since: recording.until, until: None, cause: cause.clone() };
+            let gap = RecordingGap {
+                since: recording.until,
+                until: None,
+                cause: cause.clone(),
+            };
             self.recorder.periods.lock().open_gap.get_or_insert(gap);
         }
         self.cause = Some(cause);
@@ -365,13 +432,18 @@ impl Recording {
     /// Writes queues that have changed since their last sample, at most `limit`. Each round begins with other queues.
     fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
         let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
-        for (deleted, _) in self.queues.extract_if(|path, _| paths.binary_search(path).is_err()) {
+        for (deleted, _) in self
+            .queues
+            .extract_if(|path, _| paths.binary_search(path).is_err())
+        {
             self.file.add_sample(&deleted, at, None)?;
         }
         let first = usize::try_from(round).unwrap_or_default() % paths.len().max(1);
         let mut written = 0;
         for path in paths.iter().cycle().skip(first).take(paths.len()) {
-            let Some(mut queue) = views::queue(&self.revision, path) else { continue };
+            let Some(mut queue) = views::queue(&self.revision, path) else {
+                continue;
+            };
             // The depths of the trend are already in the earlier samples.
             queue.trend.clear();
             if written < limit && self.queues.get(path) != Some(&queue) {
@@ -390,9 +462,15 @@ impl Recording {
         if ended.is_empty() {
             return Ok(());
         }
-        let actions = mirror.journal().latest(None, 1_000, is_executed_action).events;
-        let removed: HashSet<ZnodePath> = actions.into_iter().filter_map(|event| event.path).collect();
-        for (row, cause) in find_causes(&ended, &removed, |session| self.revision.owns_znodes(session)) {
+        let actions = mirror
+            .journal()
+            .latest(None, 1_000, is_executed_action)
+            .events;
+        let removed: HashSet<ZnodePath> =
+            actions.into_iter().filter_map(|event| event.path).collect();
+        for (row, cause) in find_causes(&ended, &removed, |session| {
+            self.revision.owns_znodes(session)
+        }) {
             self.file.set_cause(row, cause)?;
         }
         Ok(())
@@ -401,7 +479,10 @@ impl Recording {
 
 impl EndedZnode {
     fn new(row: i64, change: ZnodeChange, newest: &Revision) -> Self {
-        let parent = change.path.parent().and_then(|parent| newest.tree.get(&parent));
+        let parent = change
+            .path
+            .parent()
+            .and_then(|parent| newest.tree.get(&parent));
         Self {
             row,
             session: change.before.and_then(|znode| znode.record.stat.owner()),
@@ -420,7 +501,8 @@ fn find_causes(
     // ZooKeeper deletes all znodes of a session in one transaction.
     let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
     for znode in ended {
-        if let (Some(session), Some(pzxid), Some(parent)) = (znode.session, znode.pzxid, znode.path.parent())
+        if let (Some(session), Some(pzxid), Some(parent)) =
+            (znode.session, znode.pzxid, znode.path.parent())
         {
             parents.entry((session, pzxid)).or_default().insert(parent);
         }
@@ -436,19 +518,30 @@ fn find_causes(
         let together = parents.get(&(session, znode.pzxid?))?;
         (together.len() > 1).then_some(ContenderEnd::SessionEnded)
     };
-    ended.iter().filter_map(|znode| Some((znode.row, cause(znode)?))).collect()
+    ended
+        .iter()
+        .filter_map(|znode| Some((znode.row, cause(znode)?)))
+        .collect()
 }
 
 /// The note of an action is `KIND by USER: OUTCOME; REASON`, and the reason can be any text.
 fn is_executed_action(event: &Event) -> bool {
-    let parts = event.note.as_ref().and_then(|note| note.split_once(": done; "));
+    let parts = event
+        .note
+        .as_ref()
+        .and_then(|note| note.split_once(": done; "));
     event.kind == EventKind::Action
-        && parts.is_some_and(|(before, _)| !before.contains(": refused; ") && !before.contains(": unknown; "))
+        && parts.is_some_and(|(before, _)| {
+            !before.contains(": refused; ") && !before.contains(": unknown; ")
+        })
 }
 
 fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
     if masks.iter().any(|mask| mask.covers(&change.path)) {
-        for znode in [&mut change.before, &mut change.after].into_iter().flatten() {
+        for znode in [&mut change.before, &mut change.after]
+            .into_iter()
+            .flatten()
+        {
             (znode.record.data, znode.record.readable) = (Arc::default(), false);
         }
     }
@@ -489,9 +582,19 @@ mod tests {
     #[test]
     fn reason_cannot_mark_an_action_as_executed() {
         for outcome in ["done", "refused", "unknown"] {
-            let note = Some(format!("release by ann: {outcome}; restart: done; still stuck"));
+            let note = Some(format!(
+                "release by ann: {outcome}; restart: done; still stuck"
+            ));
             let (kind, at) = (EventKind::Action, Timestamp(0));
-            let event = Event { seq: 1, at, kind, path: None, zxid: None, previous_zxid: None, note };
+            let event = Event {
+                seq: 1,
+                at,
+                kind,
+                path: None,
+                zxid: None,
+                previous_zxid: None,
+                note,
+            };
             assert_eq!(is_executed_action(&event), outcome == "done");
         }
     }

@@ -33,20 +33,34 @@ pub(super) struct AdminServer {
 impl AdminServer {
     pub(super) fn new(url: String) -> Self {
         let builder = &mut Client::builder(TokioExecutor::new());
-        Self { client: builder.pool_max_idle_per_host(2).pool_idle_timeout(IDLE_TIMEOUT).build_http(), url }
+        Self {
+            client: builder
+                .pool_max_idle_per_host(2)
+                .pool_idle_timeout(IDLE_TIMEOUT)
+                .build_http(),
+            url,
+        }
     }
 
     /// The client port of the server that this AdminServer belongs to; `None` if that has only a port for TLS.
     pub(super) async fn client_port(&self) -> Result<Option<u16>, QueryError> {
-        let port = |answer: Configuration| u16::try_from(answer.client_port).ok().filter(|port| *port > 0);
+        let port = |answer: Configuration| {
+            u16::try_from(answer.client_port)
+                .ok()
+                .filter(|port| *port > 0)
+        };
         self.query("configuration", MAX_ANSWER_MIB, port).await
     }
 
     /// The server's `myid`.
     pub(super) async fn member_id(&self) -> Result<u64, QueryError> {
-        let id =
-            self.query("configuration", MAX_ANSWER_MIB, |answer: Configuration| answer.server_id).await?;
-        id.and_then(|id| u64::try_from(id).ok()).ok_or(QueryError::InvalidAnswer)
+        let id = self
+            .query("configuration", MAX_ANSWER_MIB, |answer: Configuration| {
+                answer.server_id
+            })
+            .await?;
+        id.and_then(|id| u64::try_from(id).ok())
+            .ok_or(QueryError::InvalidAnswer)
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
@@ -59,13 +73,21 @@ impl AdminServer {
 
     /// The connections of this server that have a session.
     pub(super) async fn connections(&self) -> Result<Vec<ClientConnection>, QueryError> {
-        self.query("connections", MAX_ANSWER_MIB, Connections::into_client_connections).await
+        self.query(
+            "connections",
+            MAX_ANSWER_MIB,
+            Connections::into_client_connections,
+        )
+        .await
     }
 
     /// The sessions of the ensemble.
     pub(super) async fn dump(&self, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
         let filter = filter.clone();
-        self.query("dump", MAX_ANSWER_MIB, move |answer: SessionsByExpiry| answer.into_dump(&filter)).await
+        self.query("dump", MAX_ANSWER_MIB, move |answer: SessionsByExpiry| {
+            answer.into_dump(&filter)
+        })
+        .await
     }
 
     /// The watches on this server that match the filter.
@@ -77,7 +99,8 @@ impl AdminServer {
         }
         let filter = filter.clone();
         let watchers = move |answer: WatchesByPath| answer.watchers(&filter);
-        self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers).await
+        self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers)
+            .await
     }
 
     async fn query<T: DeserializeOwned + 'static, U: Send + 'static>(
@@ -86,8 +109,14 @@ impl AdminServer {
         max_mib: usize,
         convert: impl FnOnce(T) -> U + Send + 'static,
     ) -> Result<U, QueryError> {
-        let uri = format!("{}/{command}", self.url).parse().map_err(|_| QueryError::Unreachable)?;
-        let response = self.client.get(uri).await.map_err(|_| QueryError::Unreachable)?;
+        let uri = format!("{}/{command}", self.url)
+            .parse()
+            .map_err(|_| QueryError::Unreachable)?;
+        let response = self
+            .client
+            .get(uri)
+            .await
+            .map_err(|_| QueryError::Unreachable)?;
         match response.status() {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(QueryError::NotAllowed),
             StatusCode::NOT_FOUND => return Err(QueryError::InvalidAnswer),
@@ -181,7 +210,8 @@ impl Connections {
     fn into_client_connections(self) -> Vec<ClientConnection> {
         let secure = self.secure_connections.unwrap_or_default();
         let all = self.connections.into_iter().chain(secure);
-        all.filter_map(ConnectionInfo::into_client_connection).collect()
+        all.filter_map(ConnectionInfo::into_client_connection)
+            .collect()
     }
 }
 
@@ -198,14 +228,24 @@ impl ConnectionInfo {
 
 impl SessionsByExpiry {
     fn into_dump(self, filter: &OwnerFilter) -> SessionDump {
-        let owners = self.session_id_to_ephemeral_paths.iter().flat_map(|(id, paths)| {
-            paths.iter().filter_map(|path| Some((filter.matching_path(path)?, SessionId(*id))))
-        });
+        let owners = self
+            .session_id_to_ephemeral_paths
+            .iter()
+            .flat_map(|(id, paths)| {
+                paths
+                    .iter()
+                    .filter_map(|path| Some((filter.matching_path(path)?, SessionId(*id))))
+            });
         let owners = owners.collect();
 
         let expiries = self.expiry_time_to_session_ids.into_iter();
-        let by_session = |(at, ids): (i64, Vec<i64>)| ids.into_iter().map(move |id| (SessionId(id), at));
-        SessionDump { expiries: expiries.flat_map(by_session).collect(), owners, ..SessionDump::default() }
+        let by_session =
+            |(at, ids): (i64, Vec<i64>)| ids.into_iter().map(move |id| (SessionId(id), at));
+        SessionDump {
+            expiries: expiries.flat_map(by_session).collect(),
+            owners,
+            ..SessionDump::default()
+        }
     }
 }
 
@@ -213,7 +253,10 @@ impl WatchesByPath {
     fn watchers(self, filter: &WatchFilter) -> Watchers {
         let watches = self.path_to_session_ids.into_iter();
         let matching = watches.filter_map(|(path, ids)| {
-            Some((filter.matching_path(&path)?, ids.into_iter().map(SessionId).collect()))
+            Some((
+                filter.matching_path(&path)?,
+                ids.into_iter().map(SessionId).collect(),
+            ))
         });
         matching.collect()
     }
@@ -230,20 +273,36 @@ mod tests {
 
     /// An HTTP server that answers every command with the same body.
     async fn start_server(status: StatusCode, body: Vec<u8>) -> AdminServer {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .unwrap();
         let address = listener.local_addr().unwrap();
-        let router = Router::new().route("/commands/{command}", get(move || async move { (status, body) }));
+        let router = Router::new().route(
+            "/commands/{command}",
+            get(move || async move { (status, body) }),
+        );
         tokio::spawn(async move { axum::serve(listener, router).await });
         AdminServer::new(format!("http://{address}/commands"))
     }
 
     #[tokio::test]
     async fn invalid_answers_are_rejected() {
-        let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
+        let filter = WatchFilter {
+            chroot: ZnodePath::root(),
+            locks: Vec::new(),
+        };
         for (status, body, error) in [
-            (StatusCode::OK, &b"<html></html>"[..], QueryError::InvalidAnswer),
+            (
+                StatusCode::OK,
+                &b"<html></html>"[..],
+                QueryError::InvalidAnswer,
+            ),
             (StatusCode::OK, b"{}", QueryError::InvalidAnswer),
-            (StatusCode::OK, b"{\"command\":\"dump\",\"error\":null}", QueryError::InvalidAnswer),
+            (
+                StatusCode::OK,
+                b"{\"command\":\"dump\",\"error\":null}",
+                QueryError::InvalidAnswer,
+            ),
             (StatusCode::OK, b"\xff", QueryError::InvalidAnswer),
             (StatusCode::NOT_FOUND, b"", QueryError::InvalidAnswer),
             (StatusCode::FORBIDDEN, b"", QueryError::NotAllowed),
@@ -254,7 +313,10 @@ mod tests {
             assert_eq!(server.watches(&filter).await, Err(error));
         }
         let closed_port = AdminServer::new("http://127.0.0.1:1/commands".to_owned());
-        assert_eq!(closed_port.dump(&OwnerFilter::default()).await, Err(QueryError::Unreachable));
+        assert_eq!(
+            closed_port.dump(&OwnerFilter::default()).await,
+            Err(QueryError::Unreachable)
+        );
     }
 
     #[tokio::test]
@@ -269,9 +331,15 @@ mod tests {
     #[test]
     fn server_without_quorum_is_not_serving() {
         let body = br#"{"command":"dump","error":"server is not initialized"}"#;
-        assert_eq!(parse::<SessionsByExpiry>("dump", body).err(), Some(QueryError::NotServing));
+        assert_eq!(
+            parse::<SessionsByExpiry>("dump", body).err(),
+            Some(QueryError::NotServing)
+        );
         let body = fixtures::read("zk-3.8.0/admin-leader.json");
-        assert_eq!(parse::<SessionsByExpiry>("leader", body.as_bytes()).err(), Some(QueryError::NotServing));
+        assert_eq!(
+            parse::<SessionsByExpiry>("leader", body.as_bytes()).err(),
+            Some(QueryError::NotServing)
+        );
     }
 
     #[test]
@@ -281,7 +349,11 @@ mod tests {
             let answers = |command: &str| name.ends_with(&format!("admin-{command}.json"));
             let connections = parse::<Connections>("connections", body);
             assert_eq!(connections.is_ok(), answers("connections"), "{name}");
-            assert_eq!(parse::<SessionsByExpiry>("dump", body).is_ok(), answers("dump"), "{name}");
+            assert_eq!(
+                parse::<SessionsByExpiry>("dump", body).is_ok(),
+                answers("dump"),
+                "{name}"
+            );
             let watches = parse::<WatchesByPath>("watches_by_path", body);
             assert_eq!(watches.is_ok(), answers("watches_by_path"), "{name}");
             let summary = parse::<WatchSummary>("watch_summary", body);
@@ -307,7 +379,10 @@ mod tests {
         let text = r#"{"connections": [{"remote_socket_address": "10.0.0.1:1", "session_id": 0}],
             "secure_connections": [{"remote_socket_address": "/10.0.0.2:7", "session_id": -72057594037927935,
             "session_timeout": 4000, "last_operation": "PING"}], "command": "connections", "error": null}"#;
-        assert_eq!(describe_connections(text), ["0xff00000000000001 10.0.0.2:7 4000 PING"]);
+        assert_eq!(
+            describe_connections(text),
+            ["0xff00000000000001 10.0.0.2:7 4000 PING"]
+        );
     }
 
     fn describe_dump(name: &str) -> Vec<String> {
@@ -332,26 +407,43 @@ mod tests {
             ]
         );
         assert_eq!(describe_dump("zk-3.9.3/admin-dump.json").len(), 4);
-        assert_eq!(describe_dump("zk-3.8.0-ensemble/server1-follower-admin-dump.json"), [""; 0]);
-        assert_eq!(describe_dump("zk-3.8.0-ensemble/server2-follower-admin-dump.json"), [""; 0]);
+        assert_eq!(
+            describe_dump("zk-3.8.0-ensemble/server1-follower-admin-dump.json"),
+            [""; 0]
+        );
+        assert_eq!(
+            describe_dump("zk-3.8.0-ensemble/server2-follower-admin-dump.json"),
+            [""; 0]
+        );
         assert_eq!(
             describe_dump("zk-3.8.0-ensemble/server3-leader-admin-dump.json"),
-            ["0x01000025fb8e0000 2506000", "0x02000025fb8e0000 2507000", "0x03000025fba20000 2507000"]
+            [
+                "0x01000025fb8e0000 2506000",
+                "0x02000025fb8e0000 2507000",
+                "0x03000025fba20000 2507000"
+            ]
         );
     }
 
     #[test]
     fn dump_names_owners_of_unreadable_znodes() {
-        let (filter, path) = fixtures::unreadable_order("5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001");
+        let (filter, path) =
+            fixtures::unreadable_order("5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001");
         let answer: SessionsByExpiry =
             serde_json::from_str(&fixtures::read("zk-3.9.3/admin-dump.json")).unwrap();
-        assert_eq!(answer.into_dump(&filter).owners, [(path, SessionId(0x1000008cb940006))].into());
+        assert_eq!(
+            answer.into_dump(&filter).owners,
+            [(path, SessionId(0x1000008cb940006))].into()
+        );
     }
 
     fn describe_watches(server: &str, lock: &str) -> Vec<String> {
         let answer = fixtures::read(&format!("{server}admin-watches_by_path.json"));
         let watches: WatchesByPath = serde_json::from_str(&answer).expect(server);
-        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![ZnodePath::parse(lock).unwrap()] };
+        let filter = WatchFilter {
+            chroot: ZnodePath::root(),
+            locks: vec![ZnodePath::parse(lock).unwrap()],
+        };
         fixtures::format_watchers(&watches.watchers(&filter))
     }
 
@@ -366,7 +458,10 @@ mod tests {
 
     #[test]
     fn recorded_watch_summaries_are_read() {
-        for name in ["zk-3.8.0/admin-watch_summary.json", "zk-3.9.3/admin-watch_summary.json"] {
+        for name in [
+            "zk-3.8.0/admin-watch_summary.json",
+            "zk-3.9.3/admin-watch_summary.json",
+        ] {
             let summary: WatchSummary = serde_json::from_str(&fixtures::read(name)).expect(name);
             assert_eq!(summary.num_total_watches, 2);
         }

@@ -104,8 +104,12 @@ impl Demand {
 
     pub(super) fn current(&self, now: Instant) -> RequestedInfo {
         let mut requests = self.0.requests.lock();
-        requests.locks.retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
-        let sessions = requests.sessions.is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
+        requests
+            .locks
+            .retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
+        let sessions = requests
+            .sessions
+            .is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
         RequestedInfo {
             sessions,
             owners: sessions && requests.owners,
@@ -124,7 +128,9 @@ mod tests {
     use super::*;
 
     fn lock(number: usize) -> View {
-        View::Lock { path: ZnodePath::parse(&format!("/l/{number:03}")).unwrap() }
+        View::Lock {
+            path: ZnodePath::parse(&format!("/l/{number:03}")).unwrap(),
+        }
     }
 
     #[test]
@@ -132,15 +138,29 @@ mod tests {
         let demand = Demand::default();
         let start = Instant::now();
         demand.request_at(&View::Status, start);
-        demand.request_at(&View::Node { path: ZnodePath::root() }, start);
+        demand.request_at(
+            &View::Node {
+                path: ZnodePath::root(),
+            },
+            start,
+        );
         assert_eq!(demand.current(start), RequestedInfo::default());
         demand.request_at(&View::Waits, start);
-        assert_eq!(demand.current(start), RequestedInfo { sessions: true, ..RequestedInfo::default() });
+        assert_eq!(
+            demand.current(start),
+            RequestedInfo {
+                sessions: true,
+                ..RequestedInfo::default()
+            }
+        );
         let later = start + REQUEST_LIFETIME / 2;
         demand.request_at(&lock(7), later);
         assert_eq!(demand.current(later).locks.len(), 1);
         assert!(demand.current(start + REQUEST_LIFETIME).sessions);
-        assert_eq!(demand.current(later + REQUEST_LIFETIME), RequestedInfo::default());
+        assert_eq!(
+            demand.current(later + REQUEST_LIFETIME),
+            RequestedInfo::default()
+        );
     }
 
     #[test]

@@ -69,15 +69,24 @@ impl PolledEnsemble {
             return;
         }
 
-        let members = if let Membership::Known(members) = &membership { members.as_slice() } else { &[] };
+        let members = if let Membership::Known(members) = &membership {
+            members.as_slice()
+        } else {
+            &[]
+        };
         let targets = Targets::find(&self.cluster.mirror_access.connect, members).await;
         self.set_targets(targets);
         self.membership = membership;
     }
 
     async fn is_standalone(&self, own: &OwnSession) -> bool {
-        let Some(server) = self.server(own.server.as_ref()) else { return false };
-        server.status().await.is_ok_and(|status| status.is_standalone)
+        let Some(server) = self.server(own.server.as_ref()) else {
+            return false;
+        };
+        server
+            .status()
+            .await
+            .is_ok_and(|status| status.is_standalone)
     }
 
     fn set_targets(&mut self, targets: Targets) {
@@ -85,24 +94,39 @@ impl PolledEnsemble {
         for target in &targets.addressed {
             let index = known.iter().position(|server| server.target == *target);
             let new = || PolledServer::new(target, &self.cluster, &self.metrics);
-            self.servers.push(index.map_or_else(new, |index| known.swap_remove(index)));
+            self.servers
+                .push(index.map_or_else(new, |index| known.swap_remove(index)));
         }
         self.unaddressed = targets.unaddressed;
     }
 
     fn server(&self, address: Option<&Server>) -> Option<&PolledServer> {
-        self.servers.iter().find(|server| Some(&server.target.server) == address)
+        self.servers
+            .iter()
+            .find(|server| Some(&server.target.server) == address)
     }
 
     /// An entry for each address and each member without one, before any server has answered.
     pub(super) fn pending_answers(&self) -> Vec<ServerAnswer> {
-        let addressed = self.servers.iter().map(|server| ServerAnswer::pending(&server.target));
-        addressed.chain(self.unaddressed.iter().map(ServerAnswer::unaddressed)).collect()
+        let addressed = self
+            .servers
+            .iter()
+            .map(|server| ServerAnswer::pending(&server.target));
+        addressed
+            .chain(self.unaddressed.iter().map(ServerAnswer::unaddressed))
+            .collect()
     }
 
     /// Repeats the `dump` of the server of an answer.
-    pub(super) async fn dump(&self, answer: &ServerAnswer, filter: &OwnerFilter) -> Option<SessionDump> {
-        self.server(answer.address.as_ref())?.dump(filter).await.ok()
+    pub(super) async fn dump(
+        &self,
+        answer: &ServerAnswer,
+        filter: &OwnerFilter,
+    ) -> Option<SessionDump> {
+        self.server(answer.address.as_ref())?
+            .dump(filter)
+            .await
+            .ok()
     }
 
     /// Asks the servers that listed their connections in these answers. The others would only delay the result.
@@ -112,7 +136,9 @@ impl PolledEnsemble {
         filter: &WatchFilter,
         own: Option<&OwnSession>,
     ) -> EnsembleWatches {
-        let answering = answers.iter().filter(|answer| answer.connections.is_some() && !answer.is_balanced);
+        let answering = answers
+            .iter()
+            .filter(|answer| answer.connections.is_some() && !answer.is_balanced);
         let queries = answering.filter_map(|answer| {
             let server = self.server(answer.address.as_ref())?;
             Some(async move { (answer, server.watches(filter, own).await) })
@@ -128,13 +154,16 @@ pub(super) fn sessions<'a>(
     filter: &'a OwnerFilter,
     own: Option<&'a OwnSession>,
 ) -> impl Stream<Item = (usize, ServerAnswer)> + Unpin + 'a {
-    let queries = servers.iter_mut().enumerate().map(move |(index, server)| async move {
-        let mut answer = server.sessions(filter, own).await;
-        if has_members && answer.origin == Origin::Unmatched {
-            answer.member_id = server.identify(&answer, own).await;
-        }
-        (index, answer)
-    });
+    let queries = servers
+        .iter_mut()
+        .enumerate()
+        .map(move |(index, server)| async move {
+            let mut answer = server.sessions(filter, own).await;
+            if has_members && answer.origin == Origin::Unmatched {
+                answer.member_id = server.identify(&answer, own).await;
+            }
+            (index, answer)
+        });
     queries.collect::<FuturesUnordered<_>>()
 }
 
@@ -157,13 +186,21 @@ impl EnsembleWatches {
                     moved.extend(watches.arrived);
                 }
                 Err(error) => {
-                    moved.extend(answer.connections.iter().flatten().map(|connection| connection.session));
+                    moved.extend(
+                        answer
+                            .connections
+                            .iter()
+                            .flatten()
+                            .map(|connection| connection.session),
+                    );
                     merged.errors.insert(answer.source.server.clone(), error);
                 }
             }
         }
 
-        merged.reported.retain(|session, _| !moved.contains(session));
+        merged
+            .reported
+            .retain(|session, _| !moved.contains(session));
         merged
     }
 }
@@ -175,27 +212,41 @@ impl Membership {
 
     /// Whether these distinct answers list the connections of every server.
     pub(super) fn is_covered_by(&self, answers: &[ServerAnswer]) -> bool {
-        let Self::Known(members) = self else { return false };
+        let Self::Known(members) = self else {
+            return false;
+        };
         answers.len() >= members.len()
-            && answers.iter().all(|answer| answer.connections.is_some() && !answer.is_balanced)
+            && answers
+                .iter()
+                .all(|answer| answer.connections.is_some() && !answer.is_balanced)
     }
 }
 
 /// Keeps one answer for each server: the one with connections, and of several the one from the member's own address.
 pub(super) fn distinct(answers: &[ServerAnswer]) -> Vec<ServerAnswer> {
     let mut by_preference: Vec<(usize, &ServerAnswer)> = answers.iter().enumerate().collect();
-    by_preference
-        .sort_by_key(|(_, answer)| (answer.connections.is_none(), answer.origin == Origin::Unmatched));
+    by_preference.sort_by_key(|(_, answer)| {
+        (
+            answer.connections.is_none(),
+            answer.origin == Origin::Unmatched,
+        )
+    });
 
-    let mut members = answers.iter().filter(|answer| answer.origin != Origin::Unmatched).peekable();
-    let all_members_answered = members.peek().is_some() && members.all(|answer| answer.connections.is_some());
+    let mut members = answers
+        .iter()
+        .filter(|answer| answer.origin != Origin::Unmatched)
+        .peekable();
+    let all_members_answered =
+        members.peek().is_some() && members.all(|answer| answer.connections.is_some());
 
     let mut kept: BTreeMap<usize, ServerAnswer> = BTreeMap::new();
     for (index, answer) in by_preference {
         match kept.values().find(|other| is_same_server(other, answer)) {
             None if answer.is_balanced && all_members_answered => {}
             None => drop(kept.insert(index, answer.clone())),
-            Some(other) if other.origin != Origin::Unmatched && answer.origin != Origin::Unmatched => {
+            Some(other)
+                if other.origin != Origin::Unmatched && answer.origin != Origin::Unmatched =>
+            {
                 let misdirected = answer.misdirected(&other.source.server);
                 kept.insert(index, misdirected);
             }
@@ -210,8 +261,17 @@ fn is_same_server(one: &ServerAnswer, other: &ServerAnswer) -> bool {
     if one.member_id.is_some() && one.member_id == other.member_id {
         return true;
     }
-    let connections: BTreeSet<_> = one.connections.iter().flatten().map(ClientConnection::key).collect();
-    other.connections.iter().flatten().any(|connection| connections.contains(&connection.key()))
+    let connections: BTreeSet<_> = one
+        .connections
+        .iter()
+        .flatten()
+        .map(ClientConnection::key)
+        .collect();
+    other
+        .connections
+        .iter()
+        .flatten()
+        .any(|connection| connections.contains(&connection.key()))
 }
 
 #[cfg(test)]
@@ -220,28 +280,48 @@ mod tests {
     use crate::session_info::fixtures::answer;
 
     fn from(origin: Origin, answer: ServerAnswer) -> ServerAnswer {
-        ServerAnswer { origin, member_id: origin.member_id(), ..answer }
+        ServerAnswer {
+            origin,
+            member_id: origin.member_id(),
+            ..answer
+        }
     }
 
     fn unanswered(origin: Origin, server: &str) -> ServerAnswer {
-        ServerAnswer { connections: None, ..from(origin, answer(server, &[], &[])) }
+        ServerAnswer {
+            connections: None,
+            ..from(origin, answer(server, &[], &[]))
+        }
     }
 
     fn describe(answers: &[ServerAnswer]) -> Vec<String> {
-        let describe =
-            |answer: ServerAnswer| format!("{} {}", answer.source.server, answer.connections.is_some());
+        let describe = |answer: ServerAnswer| {
+            format!("{} {}", answer.source.server, answer.connections.is_some())
+        };
         distinct(answers).into_iter().map(describe).collect()
     }
 
     #[test]
     fn server_with_two_addresses_counts_once() {
         let tunnel = answer("tunnel:1", &[(1, "c:1")], &[]);
-        let member = from(Origin::Learned(1), answer("a:1", &[(1, "c:1"), (2, "c:2")], &[]));
+        let member = from(
+            Origin::Learned(1),
+            answer("a:1", &[(1, "c:1"), (2, "c:2")], &[]),
+        );
         assert_eq!(describe(&[tunnel.clone(), member]), ["a:1 true"]);
 
-        let identified = ServerAnswer { member_id: Some(1), ..tunnel };
-        let others = [unanswered(Origin::Learned(1), "a:1"), unanswered(Origin::Learned(2), "b:1")];
-        assert_eq!(describe(&[&[identified], &others[..]].concat()), ["tunnel:1 true", "b:1 false"]);
+        let identified = ServerAnswer {
+            member_id: Some(1),
+            ..tunnel
+        };
+        let others = [
+            unanswered(Origin::Learned(1), "a:1"),
+            unanswered(Origin::Learned(2), "b:1"),
+        ];
+        assert_eq!(
+            describe(&[&[identified], &others[..]].concat()),
+            ["tunnel:1 true", "b:1 false"]
+        );
     }
 
     #[test]
@@ -253,10 +333,16 @@ mod tests {
 
     #[test]
     fn load_balancer_is_listed_only_if_it_is_needed() {
-        let balancer = ServerAnswer { is_balanced: true, ..answer("lb:1", &[], &[]) };
+        let balancer = ServerAnswer {
+            is_balanced: true,
+            ..answer("lb:1", &[], &[])
+        };
         let member = from(Origin::Learned(1), answer("a:1", &[], &[]));
         assert_eq!(describe(&[balancer.clone(), member]), ["a:1 true"]);
-        assert_eq!(describe(&[balancer, unanswered(Origin::Learned(1), "a:1")]), ["lb:1 true", "a:1 false"]);
+        assert_eq!(
+            describe(&[balancer, unanswered(Origin::Learned(1), "a:1")]),
+            ["lb:1 true", "a:1 false"]
+        );
     }
 
     #[test]
@@ -264,7 +350,11 @@ mod tests {
         let answers = [answer("a:1", &[], &[])];
         let two = parse_members(b"server.1=a:1:2\nserver.2=b:1:2").unwrap();
         assert!(Membership::Known(Vec::new()).is_covered_by(&answers));
-        for membership in [Membership::NotRead, Membership::Unknown, Membership::Known(two)] {
+        for membership in [
+            Membership::NotRead,
+            Membership::Unknown,
+            Membership::Known(two),
+        ] {
             assert!(!membership.is_covered_by(&answers), "{membership:?}");
         }
     }
@@ -273,7 +363,12 @@ mod tests {
     fn session_that_moved_is_not_reported() {
         let connections = |pairs: &[(i64, &str)]| answer("a:1", pairs, &[]).connections.unwrap();
         let watches = |before: &[(i64, &str)], after: &[(i64, &str)]| {
-            Ok(ServerWatches::new(Zxid(7), &connections(before), Watchers::new(), &connections(after)))
+            Ok(ServerWatches::new(
+                Zxid(7),
+                &connections(before),
+                Watchers::new(),
+                &connections(after),
+            ))
         };
         // Session 2 leaves, 3 reconnects, 4 arrives. The first server has not noticed that 5 and 6 have left.
         let first = watches(
@@ -281,8 +376,14 @@ mod tests {
             &[(1, "c:1"), (3, "c:33"), (4, "c:4"), (5, "c:5"), (6, "c:6")],
         );
         let (empty, third) = (answer("a:1", &[], &[]), answer("d:1", &[(6, "c:66")], &[]));
-        let results =
-            vec![(&empty, first), (&empty, watches(&[], &[(5, "c:55")])), (&third, Err(String::new()))];
-        assert_eq!(EnsembleWatches::merge(results).reported, [(SessionId(1), Zxid(7))].into());
+        let results = vec![
+            (&empty, first),
+            (&empty, watches(&[], &[(5, "c:55")])),
+            (&third, Err(String::new())),
+        ];
+        assert_eq!(
+            EnsembleWatches::merge(results).reported,
+            [(SessionId(1), Zxid(7))].into()
+        );
     }
 }

@@ -29,10 +29,22 @@ pub(super) const CONNECTIONS: [(&str, &[&str]); 6] = [
             "0x01000008cb940007 127.0.0.1:55780 10000 GETC",
         ],
     ),
-    ("zk-3.8.0/ipv6-", &["0x0100003d69640000 [::1]:48548 5000 GETC"]),
-    ("zk-3.8.0-ensemble/server1-follower-", &["0x01000025fb8e0000 127.0.0.1:50306 10000 GETC"]),
-    ("zk-3.8.0-ensemble/server2-follower-", &["0x02000025fb8e0000 127.0.0.1:40152 10000 GETD"]),
-    ("zk-3.8.0-ensemble/server3-leader-", &["0x03000025fba20000 127.0.0.1:41918 10000 GETD"]),
+    (
+        "zk-3.8.0/ipv6-",
+        &["0x0100003d69640000 [::1]:48548 5000 GETC"],
+    ),
+    (
+        "zk-3.8.0-ensemble/server1-follower-",
+        &["0x01000025fb8e0000 127.0.0.1:50306 10000 GETC"],
+    ),
+    (
+        "zk-3.8.0-ensemble/server2-follower-",
+        &["0x02000025fb8e0000 127.0.0.1:40152 10000 GETD"],
+    ),
+    (
+        "zk-3.8.0-ensemble/server3-leader-",
+        &["0x03000025fba20000 127.0.0.1:41918 10000 GETD"],
+    ),
 ];
 
 /// The prefix of the recorded files, and the watches below `/locks` that they list.
@@ -68,23 +80,49 @@ pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
     let path = lock.child(name).unwrap();
     let mut tree = Tree::default();
     tree.put(&lock, Record::default());
-    tree.put(&path, Record { readable: false, ..Record::default() });
-    (OwnerFilter { chroot: ZnodePath::parse("/locks").unwrap(), tree }, path)
+    tree.put(
+        &path,
+        Record {
+            readable: false,
+            ..Record::default()
+        },
+    );
+    (
+        OwnerFilter {
+            chroot: ZnodePath::parse("/locks").unwrap(),
+            tree,
+        },
+        path,
+    )
 }
 
 /// An answer with these sessions and client addresses, and these sessions and expiries.
-pub(super) fn answer(server: &str, connections: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
+pub(super) fn answer(
+    server: &str,
+    connections: &[(i64, &str)],
+    expiries: &[(i64, i64)],
+) -> ServerAnswer {
     let connection = |(session, client): &(i64, &str)| ClientConnection {
         session: SessionId(*session),
         client: (*client).to_owned(),
         timeout_ms: Some(8_000),
         last_operation: Some("PING".to_owned()),
     };
-    let expiries = expiries.iter().map(|(session, at)| (SessionId(*session), *at)).collect();
+    let expiries = expiries
+        .iter()
+        .map(|(session, at)| (SessionId(*session), *at))
+        .collect();
     ServerAnswer {
-        source: SessionSource { server: server.to_owned(), by: SourceKind::AdminServer, problem: None },
+        source: SessionSource {
+            server: server.to_owned(),
+            by: SourceKind::AdminServer,
+            problem: None,
+        },
         connections: Some(connections.iter().map(connection).collect()),
-        dump: Some(SessionDump { expiries, ..SessionDump::default() }),
+        dump: Some(SessionDump {
+            expiries,
+            ..SessionDump::default()
+        }),
         ..ServerAnswer::missing(String::new(), Origin::Unmatched, String::new())
     }
 }
@@ -102,7 +140,11 @@ pub(super) fn read_all() -> Vec<(String, String)> {
     let mut all = Vec::new();
     for server in std::fs::read_dir(folder()).unwrap().flatten() {
         for file in std::fs::read_dir(server.path()).unwrap().flatten() {
-            let name = format!("{}/{}", server.file_name().display(), file.file_name().display());
+            let name = format!(
+                "{}/{}",
+                server.file_name().display(),
+                file.file_name().display()
+            );
             all.push((name.clone(), read(&name)));
         }
     }
@@ -115,7 +157,10 @@ pub(super) fn format_connections(connections: Vec<ClientConnection>) -> Vec<Stri
     let line = |connection: ClientConnection| {
         let timeout = connection.timeout_ms.unwrap_or_default();
         let operation = connection.last_operation.unwrap_or_default();
-        format!("{} {} {timeout} {operation}", connection.session, connection.client)
+        format!(
+            "{} {} {timeout} {operation}",
+            connection.session, connection.client
+        )
     };
     let mut lines: Vec<_> = connections.into_iter().map(line).collect();
     lines.sort();

@@ -16,14 +16,23 @@ use crate::zookeeper::Server;
 /// The connections of the server that have a session.
 pub(super) async fn connections(server: &Server) -> Result<Vec<ClientConnection>, QueryError> {
     let mut connections = None;
-    query(server, "cons", MAX_ANSWER_MIB, |line| push_connection(&mut connections, line)).await?;
+    query(server, "cons", MAX_ANSWER_MIB, |line| {
+        push_connection(&mut connections, line)
+    })
+    .await?;
     connections.ok_or(QueryError::InvalidAnswer)
 }
 
 /// The sessions of the ensemble.
 pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
-    let mut parser = DumpParser { filter: filter.clone(), ..DumpParser::default() };
-    query(server, "dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
+    let mut parser = DumpParser {
+        filter: filter.clone(),
+        ..DumpParser::default()
+    };
+    query(server, "dump", MAX_ANSWER_MIB, |line| {
+        parser.push_line(line)
+    })
+    .await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
 
@@ -34,20 +43,30 @@ pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> 
         is_standalone |= line == "Mode: standalone";
     };
     query(server, "srvr", 1, on_line).await?;
-    Ok(ServerStatus { zxid: Zxid(zxid.ok_or(QueryError::InvalidAnswer)?), is_standalone })
+    Ok(ServerStatus {
+        zxid: Zxid(zxid.ok_or(QueryError::InvalidAnswer)?),
+        is_standalone,
+    })
 }
 
 /// The server's `myid`.
 pub(super) async fn member_id(server: &Server) -> Result<u64, QueryError> {
     let mut id = None;
-    query(server, "conf", 1, |line| id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok())).await?;
+    query(server, "conf", 1, |line| {
+        id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok())
+    })
+    .await?;
     id.ok_or(QueryError::InvalidAnswer)
 }
 
 /// The watches on the server that match the filter.
 pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Watchers, QueryError> {
     let mut total = None;
-    match query(server, "wchs", 1, |line| total = total.or(total_watches(line))).await {
+    match query(server, "wchs", 1, |line| {
+        total = total.or(total_watches(line))
+    })
+    .await
+    {
         Ok(()) | Err(QueryError::NotAllowed) => {}
         Err(error) => return Err(error),
     }
@@ -55,7 +74,10 @@ pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Wat
         return Err(QueryError::TooManyWatches(total));
     }
     let mut parser = WatchesParser::new(filter);
-    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| parser.push_line(line)).await?;
+    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| {
+        parser.push_line(line)
+    })
+    .await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
 
@@ -71,7 +93,12 @@ async fn query(
     let mut answer = BufReader::new(answer.map_err(unreachable)?);
     let mut bytes = Vec::new();
     let mut first = true;
-    while answer.read_until(b'\n', &mut bytes).await.map_err(unreachable)? > 0 {
+    while answer
+        .read_until(b'\n', &mut bytes)
+        .await
+        .map_err(unreachable)?
+        > 0
+    {
         let line = String::from_utf8_lossy(&bytes);
         let line = line.trim_end_matches(['\n', '\r']);
         if std::mem::take(&mut first) {
@@ -112,9 +139,15 @@ fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
     // An IPv6 address has brackets too.
     let (client, _) = head.rsplit_once('[')?;
     let client = normalize_address(client)?;
-    let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    let field = |name: &str| {
+        fields
+            .split(',')
+            .find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
+    };
     field("queued")?;
-    let Some(session) = field("sid").and_then(|sid| sid.parse().ok()) else { return Some(None) };
+    let Some(session) = field("sid").and_then(|sid| sid.parse().ok()) else {
+        return Some(None);
+    };
     Some(Some(ClientConnection {
         session,
         client,
@@ -160,7 +193,10 @@ impl DumpParser {
                 Section::Ephemerals => self.push_ephemeral(line),
                 Section::Sessions => self.push_session(line),
                 Section::Connections => {
-                    self.dump.connections.get_or_insert_default().extend(parse_dump_connection(line));
+                    self.dump
+                        .connections
+                        .get_or_insert_default()
+                        .extend(parse_dump_connection(line));
                 }
             },
         }
@@ -173,7 +209,10 @@ impl DumpParser {
     /// Parses `0x…:`, which is followed by `\tPATH` for each znode of the session (`DataTree.dumpEphemerals`).
     fn push_ephemeral(&mut self, line: &str) {
         match line.strip_prefix('\t') {
-            Some(path) => self.dump.owners.extend(self.filter.matching_path(path).zip(self.owner)),
+            Some(path) => self
+                .dump
+                .owners
+                .extend(self.filter.matching_path(path).zip(self.owner)),
             None => self.owner = line.strip_suffix(':').and_then(|id| id.parse().ok()),
         }
     }
@@ -181,8 +220,13 @@ impl DumpParser {
     fn push_session(&mut self, line: &str) {
         if let Some((_, date)) = line.split_once(" expire at ") {
             self.expiry = parse_java_date(date.trim_end_matches(':'));
-        } else if let Some(session) = line.strip_prefix('\t').and_then(|id| id.trim().parse().ok()) {
-            self.dump.expiries.extend(self.expiry.map(|expiry| (session, expiry)));
+        } else if let Some(session) = line
+            .strip_prefix('\t')
+            .and_then(|id| id.trim().parse().ok())
+        {
+            self.dump
+                .expiries
+                .extend(self.expiry.map(|expiry| (session, expiry)));
         } else if let Some((session, timeout)) = line.split_once('\t')
             && let Ok(session) = session.parse()
             && let Some(Ok(timeout)) = timeout.strip_suffix("ms").map(str::parse)
@@ -194,10 +238,21 @@ impl DumpParser {
 
 /// Parses `\tip: /ADDRESS sessionId: 0x…`. The id is 0 if the connection has no session.
 fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
-    let (client, session) = line.trim().strip_prefix("ip: ")?.split_once(" sessionId: ")?;
-    let session = session.parse().ok().filter(|session: &SessionId| session.0 != 0)?;
+    let (client, session) = line
+        .trim()
+        .strip_prefix("ip: ")?
+        .split_once(" sessionId: ")?;
+    let session = session
+        .parse()
+        .ok()
+        .filter(|session: &SessionId| session.0 != 0)?;
     let client = normalize_address(client)?;
-    Some(ClientConnection { session, client, timeout_ms: None, last_operation: None })
+    Some(ClientConnection {
+        session,
+        client,
+        timeout_ms: None,
+        last_operation: None,
+    })
 }
 
 /// Parses a date as `java.util.Date.toString` writes it, `Mon Nov 23 22:19:59 UTC 2026`, and ignores the time zone, whose name is
@@ -205,7 +260,8 @@ fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
 fn parse_java_date(date: &str) -> Option<i64> {
     let mut words = date.split_ascii_whitespace().skip(1);
     let (month, day, time, year) = (words.next()?, words.next()?, words.next()?, words.last()?);
-    let date = NaiveDateTime::parse_from_str(&format!("{month} {day} {time} {year}"), "%b %d %H:%M:%S %Y");
+    let date =
+        NaiveDateTime::parse_from_str(&format!("{month} {day} {time} {year}"), "%b %d %H:%M:%S %Y");
     Some(date.ok()?.and_utc().timestamp_millis())
 }
 
@@ -220,7 +276,12 @@ struct WatchesParser<'a> {
 
 impl<'a> WatchesParser<'a> {
     fn new(filter: &'a WatchFilter) -> Self {
-        Self { filter, path: None, watchers: Watchers::new(), is_valid: true }
+        Self {
+            filter,
+            path: None,
+            watchers: Watchers::new(),
+            is_valid: true,
+        }
     }
 
     fn push_line(&mut self, line: &str) {
@@ -228,7 +289,10 @@ impl<'a> WatchesParser<'a> {
             self.path = self.filter.matching_path(line);
         } else if let Some(session) = line.strip_prefix('\t').and_then(|id| id.parse().ok()) {
             if let Some(path) = &self.path {
-                self.watchers.entry(path.clone()).or_default().insert(session);
+                self.watchers
+                    .entry(path.clone())
+                    .or_default()
+                    .insert(session);
             }
         } else {
             self.is_valid &= line.is_empty();
@@ -258,14 +322,21 @@ mod tests {
 
     /// Whether the parser of each word accepts the text.
     fn accepted_by(text: &str) -> (bool, bool, bool) {
-        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![ZnodePath::root()] };
+        let filter = WatchFilter {
+            chroot: ZnodePath::root(),
+            locks: vec![ZnodePath::root()],
+        };
         let mut dump = DumpParser::default();
         let mut watches = WatchesParser::new(&filter);
         for line in text.lines() {
             dump.push_line(line);
             watches.push_line(line);
         }
-        (parse_connections(text).is_some(), dump.finish().is_some(), watches.finish().is_some())
+        (
+            parse_connections(text).is_some(),
+            dump.finish().is_some(),
+            watches.finish().is_some(),
+        )
     }
 
     #[test]
@@ -276,7 +347,11 @@ mod tests {
             let listing = name.ends_with("4lw-cons.txt") || name.ends_with("4lw-stat.txt");
             assert_eq!(connections, listing, "{name}");
             assert_eq!(dump, name.ends_with("4lw-dump.txt"), "{name}");
-            assert_eq!(watches, name.ends_with("4lw-wchp.txt") || text.trim().is_empty(), "{name}");
+            assert_eq!(
+                watches,
+                name.ends_with("4lw-wchp.txt") || text.trim().is_empty(),
+                "{name}"
+            );
         }
     }
 
@@ -298,20 +373,36 @@ mod tests {
                 stream.write_all(&answer).await.ok();
             }
         });
-        Server { host: address.ip().to_string(), port: address.port(), tls: false }
+        Server {
+            host: address.ip().to_string(),
+            port: address.port(),
+            tls: false,
+        }
     }
 
     #[tokio::test]
     async fn invalid_answers_are_rejected() {
         for (answer, error) in [
-            (&b"dump is not executed because it is not in the whitelist.\n"[..], QueryError::NotAllowed),
-            (b"This ZooKeeper instance is not currently serving requests\n", QueryError::NotServing),
-            (b"HTTP/1.1 400 Bad Request\r\n\r\n", QueryError::InvalidAnswer),
+            (
+                &b"dump is not executed because it is not in the whitelist.\n"[..],
+                QueryError::NotAllowed,
+            ),
+            (
+                b"This ZooKeeper instance is not currently serving requests\n",
+                QueryError::NotServing,
+            ),
+            (
+                b"HTTP/1.1 400 Bad Request\r\n\r\n",
+                QueryError::InvalidAnswer,
+            ),
             (b"\xff\xfe\x00\n\n\n", QueryError::InvalidAnswer),
             (b"", QueryError::Unreachable),
         ] {
             let server = start_server(answer.to_vec()).await;
-            let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
+            let filter = WatchFilter {
+                chroot: ZnodePath::root(),
+                locks: Vec::new(),
+            };
             assert_eq!(connections(&server).await, Err(error));
             assert_eq!(dump(&server, &OwnerFilter::default()).await, Err(error));
             assert_eq!(watches(&server, &filter).await, Err(error));
@@ -320,11 +411,19 @@ mod tests {
 
     #[tokio::test]
     async fn recorded_status_is_read() {
-        for (name, zxid, is_standalone) in
-            [("zk-3.4.14/", 0x9, true), ("zk-3.8.0-ensemble/server1-follower-", 0x1_0000_0008, false)]
-        {
-            let server = start_server(fixtures::read(&format!("{name}4lw-srvr.txt")).into_bytes()).await;
-            assert_eq!(status(&server).await, Ok(ServerStatus { zxid: Zxid(zxid), is_standalone }));
+        for (name, zxid, is_standalone) in [
+            ("zk-3.4.14/", 0x9, true),
+            ("zk-3.8.0-ensemble/server1-follower-", 0x1_0000_0008, false),
+        ] {
+            let server =
+                start_server(fixtures::read(&format!("{name}4lw-srvr.txt")).into_bytes()).await;
+            assert_eq!(
+                status(&server).await,
+                Ok(ServerStatus {
+                    zxid: Zxid(zxid),
+                    is_standalone
+                })
+            );
         }
     }
 
@@ -339,7 +438,8 @@ mod tests {
 
     fn parse_connections(text: &str) -> Option<Vec<ClientConnection>> {
         let mut connections = None;
-        text.lines().for_each(|line| push_connection(&mut connections, line));
+        text.lines()
+            .for_each(|line| push_connection(&mut connections, line));
         connections
     }
 
@@ -351,9 +451,16 @@ mod tests {
             "0x01000038be680002 127.0.0.1:33560 10000 GETD",
             "0x01000038be680003 127.0.0.1:33572 10000 GETC",
         ];
-        for (server, expected) in fixtures::CONNECTIONS.into_iter().chain([("zk-3.4.14/", older)]) {
+        for (server, expected) in fixtures::CONNECTIONS
+            .into_iter()
+            .chain([("zk-3.4.14/", older)])
+        {
             let connections = parse_connections(&fixtures::read(&format!("{server}4lw-cons.txt")));
-            assert_eq!(fixtures::format_connections(connections.expect(server)), expected, "{server}");
+            assert_eq!(
+                fixtures::format_connections(connections.expect(server)),
+                expected,
+                "{server}"
+            );
         }
     }
 
@@ -367,26 +474,42 @@ mod tests {
 
     #[test]
     fn other_lines_are_ignored() {
-        assert_eq!(parse_connections(" /127.0.0.1:1[0](queued=0,recved=1,sent=0)\n\n"), Some(Vec::new()));
-        for text in ["", "](", "[](sid=0x1)", "x[1](queued=0,sid=0x1)", "/1.2.3.4:5[1](sid=0x1)", "é[é](é)"]
-        {
+        assert_eq!(
+            parse_connections(" /127.0.0.1:1[0](queued=0,recved=1,sent=0)\n\n"),
+            Some(Vec::new())
+        );
+        for text in [
+            "",
+            "](",
+            "[](sid=0x1)",
+            "x[1](queued=0,sid=0x1)",
+            "/1.2.3.4:5[1](sid=0x1)",
+            "é[é](é)",
+        ] {
             assert_eq!(parse_connections(text), None, "{text}");
         }
     }
 
     fn parse_dump(name: &str) -> SessionDump {
         let mut dump = DumpParser::default();
-        fixtures::read(name).lines().for_each(|line| dump.push_line(line));
+        fixtures::read(name)
+            .lines()
+            .for_each(|line| dump.push_line(line));
         dump.finish().expect(name)
     }
 
     fn format_connections(dump: &SessionDump) -> Vec<String> {
         let connections = dump.connections.iter().flatten();
-        connections.map(|connection| format!("{:x} {}", connection.session.0, connection.client)).collect()
+        connections
+            .map(|connection| format!("{:x} {}", connection.session.0, connection.client))
+            .collect()
     }
 
     fn by_session<T: Copy>(pairs: &[(i64, T)]) -> BTreeMap<SessionId, T> {
-        pairs.iter().map(|(session, value)| (SessionId(*session), *value)).collect()
+        pairs
+            .iter()
+            .map(|(session, value)| (SessionId(*session), *value))
+            .collect()
     }
 
     #[test]
@@ -419,7 +542,10 @@ mod tests {
             ]
         );
         assert_eq!(parse_dump("zk-3.9.3/4lw-dump.txt").expiries.len(), 4);
-        assert_eq!(format_connections(&parse_dump("zk-3.9.3/4lw-dump.txt")).len(), 4);
+        assert_eq!(
+            format_connections(&parse_dump("zk-3.9.3/4lw-dump.txt")).len(),
+            4
+        );
         assert_eq!(
             format_connections(&parse_dump("zk-3.8.0/ipv6-4lw-dump.txt")),
             ["100003d69640000 [::1]:48548"]
@@ -429,31 +555,58 @@ mod tests {
     #[test]
     fn leader_reports_expiries_and_followers_timeouts() {
         for follower in ["server1", "server2"] {
-            let dump = parse_dump(&format!("zk-3.8.0-ensemble/{follower}-follower-4lw-dump.txt"));
+            let dump = parse_dump(&format!(
+                "zk-3.8.0-ensemble/{follower}-follower-4lw-dump.txt"
+            ));
             assert!(dump.expiries.is_empty());
-            let expected =
-                [(0x1000025fb8e0000, 10_000), (0x2000025fb8e0000, 10_000), (0x3000025fba20000, 10_000)];
+            let expected = [
+                (0x1000025fb8e0000, 10_000),
+                (0x2000025fb8e0000, 10_000),
+                (0x3000025fba20000, 10_000),
+            ];
             assert_eq!(dump.timeouts, by_session(&expected));
             assert_eq!(format_connections(&dump).len(), 1);
         }
         let dump = parse_dump("zk-3.8.0-ensemble/server3-leader-4lw-dump.txt");
         let at = 1_795_472_445_000;
-        let expected =
-            [(0x1000025fb8e0000, at), (0x2000025fb8e0000, at + 1_000), (0x3000025fba20000, at + 1_000)];
+        let expected = [
+            (0x1000025fb8e0000, at),
+            (0x2000025fb8e0000, at + 1_000),
+            (0x3000025fba20000, at + 1_000),
+        ];
         assert_eq!(dump.expiries, by_session(&expected));
-        assert_eq!(format_connections(&dump), ["3000025fba20000 127.0.0.1:41918"]);
+        assert_eq!(
+            format_connections(&dump),
+            ["3000025fba20000 127.0.0.1:41918"]
+        );
     }
 
     #[test]
     fn dump_names_owners_of_unreadable_znodes() {
         for (server, name, owner) in [
-            ("zk-3.4.14", "2e57fba797b94c53881c7807554d6490__lock__0000000001", 0x1000038be680002),
-            ("zk-3.9.3", "5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001", 0x1000008cb940006),
+            (
+                "zk-3.4.14",
+                "2e57fba797b94c53881c7807554d6490__lock__0000000001",
+                0x1000038be680002,
+            ),
+            (
+                "zk-3.9.3",
+                "5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001",
+                0x1000008cb940006,
+            ),
         ] {
             let (filter, path) = fixtures::unreadable_order(name);
-            let mut parser = DumpParser { filter, ..DumpParser::default() };
-            fixtures::read(&format!("{server}/4lw-dump.txt")).lines().for_each(|line| parser.push_line(line));
-            assert_eq!(parser.finish().unwrap().owners, [(path, SessionId(owner))].into());
+            let mut parser = DumpParser {
+                filter,
+                ..DumpParser::default()
+            };
+            fixtures::read(&format!("{server}/4lw-dump.txt"))
+                .lines()
+                .for_each(|line| parser.push_line(line));
+            assert_eq!(
+                parser.finish().unwrap().owners,
+                [(path, SessionId(owner))].into()
+            );
         }
     }
 
@@ -463,7 +616,10 @@ mod tests {
             ("Thu Jan 01 00:00:00 UTC 1970", Some(0)),
             ("Thu Jan 01 01:02:13 UTC 1970", Some(3_733_000)),
             ("Thu Feb 29 23:59:59 CET 2024", Some(1_709_251_199_000)),
-            ("Fri Mar 01 00:00:00 GMT+02:00 2024", Some(1_709_251_200_000)),
+            (
+                "Fri Mar 01 00:00:00 GMT+02:00 2024",
+                Some(1_709_251_200_000),
+            ),
             ("Mon Nov 23 22:19:59 UTC 2026", Some(1_795_472_399_000)),
             ("Mon Nov 99 22:19:59 UTC 2026", None),
             ("Mon Nov 23 22:19 UTC 2026", None),
@@ -475,8 +631,14 @@ mod tests {
     }
 
     fn describe_watches(server: &str, locks: &[&str]) -> Vec<String> {
-        let locks = locks.iter().map(|lock| ZnodePath::parse(lock).unwrap()).collect();
-        let filter = WatchFilter { chroot: ZnodePath::root(), locks };
+        let locks = locks
+            .iter()
+            .map(|lock| ZnodePath::parse(lock).unwrap())
+            .collect();
+        let filter = WatchFilter {
+            chroot: ZnodePath::root(),
+            locks,
+        };
         let mut watches = WatchesParser::new(&filter);
         let answer = fixtures::read(&format!("{server}4lw-wchp.txt"));
         answer.lines().for_each(|line| watches.push_line(line));
@@ -492,14 +654,25 @@ mod tests {
         for (server, expected) in fixtures::WATCHES.into_iter().chain([("zk-3.4.14/", older)]) {
             assert_eq!(describe_watches(server, &["/locks"]), expected, "{server}");
         }
-        assert_eq!(describe_watches("zk-3.8.0/", &["/elsewhere", "/locks/orders"]).len(), 2);
+        assert_eq!(
+            describe_watches("zk-3.8.0/", &["/elsewhere", "/locks/orders"]).len(),
+            2
+        );
         assert_eq!(describe_watches("zk-3.9.3/", &["/locks/order"]), [""; 0]);
     }
 
     #[test]
     fn recorded_totals_are_read() {
-        for name in ["zk-3.4.14/4lw-wchs.txt", "zk-3.8.0/4lw-wchs.txt", "zk-3.9.3/4lw-wchs.txt"] {
-            assert_eq!(fixtures::read(name).lines().find_map(total_watches), Some(2), "{name}");
+        for name in [
+            "zk-3.4.14/4lw-wchs.txt",
+            "zk-3.8.0/4lw-wchs.txt",
+            "zk-3.9.3/4lw-wchs.txt",
+        ] {
+            assert_eq!(
+                fixtures::read(name).lines().find_map(total_watches),
+                Some(2),
+                "{name}"
+            );
         }
     }
 }

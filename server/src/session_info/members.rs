@@ -70,7 +70,10 @@ impl Origin {
 
 /// Parses `/zookeeper/config`, which is empty on a standalone server. `None` if a member cannot be parsed.
 pub(super) fn parse_members(config: &[u8]) -> Option<Vec<Member>> {
-    let lines = str::from_utf8(config).ok()?.lines().filter_map(|line| line.strip_prefix("server."));
+    let lines = str::from_utf8(config)
+        .ok()?
+        .lines()
+        .filter_map(|line| line.strip_prefix("server."));
     let members: Vec<Member> = lines.map(parse_member).collect::<Option<_>>()?;
     (members.len() <= MAX_MEMBERS).then_some(members)
 }
@@ -81,13 +84,23 @@ fn parse_member(line: &str) -> Option<Member> {
     let mut addresses = addresses.split(';');
     let quorum_host = host_of(addresses.next()?)?;
     let (client_host, client_port) = match addresses.next().filter(|address| !address.is_empty()) {
-        Some(address) => (Some(host_of(address)?), Some(address.rsplit_once(':')?.1.parse().ok()?)),
+        Some(address) => (
+            Some(host_of(address)?),
+            Some(address.rsplit_once(':')?.1.parse().ok()?),
+        ),
         None => (None, None),
     };
 
     let is_wildcard = |host: &String| host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-    let host = client_host.into_iter().chain([quorum_host]).find(|host| !is_wildcard(host));
-    Some(Member { id: id.parse().ok()?, host, client_port })
+    let host = client_host
+        .into_iter()
+        .chain([quorum_host])
+        .find(|host| !is_wildcard(host));
+    Some(Member {
+        id: id.parse().ok()?,
+        host,
+        client_port,
+    })
 }
 
 /// The host at the start of an address. IP addresses get their short form, because Java writes `[0:0:0:0:0:0:0:1]`.
@@ -97,13 +110,22 @@ fn host_of(address: &str) -> Option<String> {
         None => address.split_once(':')?.0,
     };
     let is_valid = !host.is_empty() && host.chars().all(Server::is_host_character);
-    is_valid.then(|| host.parse::<IpAddr>().map_or_else(|_| host.to_owned(), |ip| ip.to_string()))
+    is_valid.then(|| {
+        host.parse::<IpAddr>()
+            .map_or_else(|_| host.to_owned(), |ip| ip.to_string())
+    })
 }
 
 impl Targets {
     pub(super) fn configured(connect: &ConnectString) -> Self {
-        let target = |server: &Server| Target { server: server.clone(), origin: Origin::Unmatched };
-        Self { addressed: connect.servers().map(target).collect(), unaddressed: Vec::new() }
+        let target = |server: &Server| Target {
+            server: server.clone(),
+            origin: Origin::Unmatched,
+        };
+        Self {
+            addressed: connect.servers().map(target).collect(),
+            unaddressed: Vec::new(),
+        }
     }
 
     /// Resolves all names, because the connect string may have another name for a member.
@@ -112,31 +134,52 @@ impl Targets {
             return Self::configured(connect);
         }
         let configured = connect.servers().map(|server| &server.host);
-        let hosts: BTreeSet<&String> =
-            members.iter().flat_map(|member| &member.host).chain(configured).collect();
-        let lookups = hosts.into_iter().map(|host| async move { (host.clone(), resolve(host).await) });
+        let hosts: BTreeSet<&String> = members
+            .iter()
+            .flat_map(|member| &member.host)
+            .chain(configured)
+            .collect();
+        let lookups = hosts
+            .into_iter()
+            .map(|host| async move { (host.clone(), resolve(host).await) });
         let addresses = join_all(lookups).await.into_iter().collect();
         Self::combine(connect, members, &addresses)
     }
 
     fn combine(connect: &ConnectString, members: &[Member], addresses: &Addresses) -> Self {
         let mut targets = Self::configured(connect);
-        let Some(first) = connect.servers().next() else { return targets };
-        let configured_hosts: Vec<Option<&str>> =
-            connect.servers().map(|server| member_host(server, members, addresses)).collect();
+        let Some(first) = connect.servers().next() else {
+            return targets;
+        };
+        let configured_hosts: Vec<Option<&str>> = connect
+            .servers()
+            .map(|server| member_host(server, members, addresses))
+            .collect();
         // The listed ports are not those for TLS.
         let port_of = |member: &Member| member.client_port.filter(|_| !first.tls);
-        let is_loopback = |host: &str| addresses.get(host).into_iter().flatten().any(IpAddr::is_loopback);
+        let is_loopback = |host: &str| {
+            addresses
+                .get(host)
+                .into_iter()
+                .flatten()
+                .any(IpAddr::is_loopback)
+        };
         let is_local = connect.servers().any(|server| is_loopback(&server.host));
 
         for member in members {
-            let Some(host) = member.host.as_deref().filter(|host| is_local || !is_loopback(host)) else {
+            let Some(host) = member
+                .host
+                .as_deref()
+                .filter(|host| is_local || !is_loopback(host))
+            else {
                 targets.unaddressed.push(member.clone());
                 continue;
             };
             let on_host = || members.iter().filter(|other| other.host == member.host);
             let is_listed = |port: u16| on_host().any(|other| port_of(other) == Some(port));
-            let rivals = on_host().filter(|other| port_of(other) == port_of(member)).count();
+            let rivals = on_host()
+                .filter(|other| port_of(other) == port_of(member))
+                .count();
 
             // The servers of the connect string that can be this member, by their ports.
             let servers = connect.servers().zip(&configured_hosts).enumerate();
@@ -147,7 +190,11 @@ impl Targets {
                 .collect();
 
             let learned = |port, origin| Target {
-                server: Server { host: host.to_owned(), port, tls: first.tls },
+                server: Server {
+                    host: host.to_owned(),
+                    port,
+                    tls: first.tls,
+                },
                 origin,
             };
             match (matches.values().next(), port_of(member)) {
@@ -156,9 +203,13 @@ impl Targets {
                 }
                 // The connect string has a port for each member on this host.
                 _ if matches.len() >= rivals => {}
-                (_, Some(port)) => targets.addressed.push(learned(port, Origin::Learned(member.id))),
+                (_, Some(port)) => targets
+                    .addressed
+                    .push(learned(port, Origin::Learned(member.id))),
                 _ if rivals == 1 && !is_listed(first.port) => {
-                    targets.addressed.push(learned(first.port, Origin::GuessedPort(member.id)));
+                    targets
+                        .addressed
+                        .push(learned(first.port, Origin::GuessedPort(member.id)));
                 }
                 _ => targets.unaddressed.push(member.clone()),
             }
@@ -168,20 +219,35 @@ impl Targets {
 }
 
 /// The members' name for the host of a configured server. `None` if there is none, or if its name stands for several hosts.
-fn member_host<'a>(server: &Server, members: &'a [Member], addresses: &Addresses) -> Option<&'a str> {
-    let hosts: BTreeSet<&str> = members.iter().filter_map(|member| member.host.as_deref()).collect();
-    if let Some(host) = hosts.iter().find(|host| host.eq_ignore_ascii_case(&server.host)) {
+fn member_host<'a>(
+    server: &Server,
+    members: &'a [Member],
+    addresses: &Addresses,
+) -> Option<&'a str> {
+    let hosts: BTreeSet<&str> = members
+        .iter()
+        .filter_map(|member| member.host.as_deref())
+        .collect();
+    if let Some(host) = hosts
+        .iter()
+        .find(|host| host.eq_ignore_ascii_case(&server.host))
+    {
         return Some(host);
     }
     let own = addresses.get(&server.host)?;
-    let mut same =
-        hosts.into_iter().filter(|host| addresses.get(*host).is_some_and(|ips| !ips.is_disjoint(own)));
+    let mut same = hosts.into_iter().filter(|host| {
+        addresses
+            .get(*host)
+            .is_some_and(|ips| !ips.is_disjoint(own))
+    });
     same.next().filter(|_| same.next().is_none())
 }
 
 async fn resolve(host: &str) -> BTreeSet<IpAddr> {
     match timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await {
-        Ok(Ok(addresses)) => addresses.map(|address| address.ip().to_canonical()).collect(),
+        Ok(Ok(addresses)) => addresses
+            .map(|address| address.ip().to_canonical())
+            .collect(),
         _ => BTreeSet::new(),
     }
 }
@@ -194,9 +260,13 @@ mod tests {
 
     /// Describes the targets of an ensemble whose members have these lines, numbered from 1.
     fn targets(connect: &str, lines: &[&str]) -> Vec<String> {
-        let lines = lines.iter().zip(1..).map(|(line, id)| format!("server.{id}={line}\n"));
+        let lines = lines
+            .iter()
+            .zip(1..)
+            .map(|(line, id)| format!("server.{id}={line}\n"));
         let members =
-            parse_members(format!("{}version=100000000", lines.collect::<String>()).as_bytes()).unwrap();
+            parse_members(format!("{}version=100000000", lines.collect::<String>()).as_bytes())
+                .unwrap();
         let addresses = [
             ("a", &["10.0.0.1"][..]),
             ("b", &["10.0.0.2"]),
@@ -205,18 +275,36 @@ mod tests {
             ("localhost", &["127.0.0.1", "::1"]),
             ("127.0.0.1", &["127.0.0.1"]),
         ];
-        let addresses = addresses
-            .map(|(host, ips)| (host.to_owned(), ips.iter().map(|ip| ip.parse().unwrap()).collect()));
+        let addresses = addresses.map(|(host, ips)| {
+            (
+                host.to_owned(),
+                ips.iter().map(|ip| ip.parse().unwrap()).collect(),
+            )
+        });
 
-        let targets = Targets::combine(&ConnectString::parse(connect).unwrap(), &members, &addresses.into());
-        let addressed =
-            targets.addressed.iter().map(|target| format!("{} {:?}", target.server, target.origin));
+        let targets = Targets::combine(
+            &ConnectString::parse(connect).unwrap(),
+            &members,
+            &addresses.into(),
+        );
+        let addressed = targets
+            .addressed
+            .iter()
+            .map(|target| format!("{} {:?}", target.server, target.origin));
         addressed
-            .chain(targets.unaddressed.iter().map(|member| format!("no address for {}", member.id)))
+            .chain(
+                targets
+                    .unaddressed
+                    .iter()
+                    .map(|member| format!("no address for {}", member.id)),
+            )
             .collect()
     }
 
-    const TWO: [&str; 2] = ["a:2888:3888:participant;0.0.0.0:2181", "b:2888:3888:participant;0.0.0.0:2182"];
+    const TWO: [&str; 2] = [
+        "a:2888:3888:participant;0.0.0.0:2181",
+        "b:2888:3888:participant;0.0.0.0:2182",
+    ];
 
     #[test]
     fn every_form_of_member_gets_an_address() {
@@ -241,23 +329,37 @@ mod tests {
 
     #[test]
     fn member_under_another_name_counts_once() {
-        assert_eq!(targets("10.0.0.2:2182", &TWO), ["10.0.0.2:2182 Configured(2)", "a:2181 Learned(1)"]);
+        assert_eq!(
+            targets("10.0.0.2:2182", &TWO),
+            ["10.0.0.2:2182 Configured(2)", "a:2181 Learned(1)"]
+        );
     }
 
     #[test]
     fn name_of_several_members_matches_none() {
         assert_eq!(
             targets("all:2181", &TWO),
-            ["all:2181 Unmatched", "a:2181 Learned(1)", "b:2182 Learned(2)"]
+            [
+                "all:2181 Unmatched",
+                "a:2181 Learned(1)",
+                "b:2182 Learned(2)"
+            ]
         );
     }
 
     #[test]
     fn port_is_not_guessed_for_members_on_one_host() {
-        let lines = ["127.0.0.1:2888:3888:participant", "127.0.0.1:2889:3889:participant"];
+        let lines = [
+            "127.0.0.1:2888:3888:participant",
+            "127.0.0.1:2889:3889:participant",
+        ];
         assert_eq!(
             targets("localhost:1", &lines),
-            ["localhost:1 Unmatched", "no address for 1", "no address for 2"]
+            [
+                "localhost:1 Unmatched",
+                "no address for 1",
+                "no address for 2"
+            ]
         );
         assert_eq!(
             targets("localhost:1,localhost:2", &lines),
@@ -267,21 +369,35 @@ mod tests {
 
     #[test]
     fn loopback_of_another_machine_is_not_queried() {
-        let lines = ["a:2888:3888:participant;0.0.0.0:2181", "b:2888:3888:participant;localhost:2181"];
-        assert_eq!(targets("a:2181", &lines), ["a:2181 Configured(1)", "no address for 2"]);
+        let lines = [
+            "a:2888:3888:participant;0.0.0.0:2181",
+            "b:2888:3888:participant;localhost:2181",
+        ];
+        assert_eq!(
+            targets("a:2181", &lines),
+            ["a:2181 Configured(1)", "no address for 2"]
+        );
     }
 
     #[test]
     fn plain_ports_are_not_used_with_tls() {
-        assert_eq!(targets("tcp+tls://a:2281", &TWO), ["a:2281 Configured(1)", "b:2281 GuessedPort(2)"]);
+        assert_eq!(
+            targets("tcp+tls://a:2281", &TWO),
+            ["a:2281 Configured(1)", "b:2281 GuessedPort(2)"]
+        );
     }
 
     #[test]
     fn invalid_config_has_no_members() {
         assert_eq!(parse_members(b""), Some(Vec::new()));
         let too_many = "server.1=a:1:2\n".repeat(MAX_MEMBERS + 1);
-        for config in ["server.x=a:1:2", "server.1=a", "server.1=a/b@c:1:2", "server.1=a:1:2;b:x", &too_many]
-        {
+        for config in [
+            "server.x=a:1:2",
+            "server.1=a",
+            "server.1=a/b@c:1:2",
+            "server.1=a:1:2;b:x",
+            &too_many,
+        ] {
             assert_eq!(parse_members(config.as_bytes()), None, "{config}");
         }
     }

@@ -39,14 +39,23 @@ impl SessionMerger {
                 client.server = Some(answer.source.server.clone());
                 client.connected = Some(true);
                 client.timeout_ms = connection.timeout_ms.or(client.timeout_ms);
-                client.last_operation =
-                    connection.last_operation.clone().or_else(|| client.last_operation.take());
+                client.last_operation = connection
+                    .last_operation
+                    .clone()
+                    .or_else(|| client.last_operation.take());
             }
             let Some(dump) = &answer.dump else { continue };
             for (session, timeout) in &dump.timeouts {
-                clients.entry(*session).or_default().timeout_ms.get_or_insert(*timeout);
+                clients
+                    .entry(*session)
+                    .or_default()
+                    .timeout_ms
+                    .get_or_insert(*timeout);
             }
-            let clock = self.clocks.entry(answer.source.server.clone()).or_insert_with(ServerClock::new);
+            let clock = self
+                .clocks
+                .entry(answer.source.server.clone())
+                .or_insert_with(ServerClock::new);
             if let Some(own) = own
                 && let Some(expiry) = dump.expiries.get(&own.id)
             {
@@ -61,13 +70,18 @@ impl SessionMerger {
             }
         }
         for (session, client) in &mut clients {
-            client.timeout_ms = client.timeout_ms.or_else(|| self.timeouts.get(session).copied());
+            client.timeout_ms = client
+                .timeout_ms
+                .or_else(|| self.timeouts.get(session).copied());
         }
-        self.timeouts =
-            clients.iter().filter_map(|(session, client)| Some((*session, client.timeout_ms?))).collect();
+        self.timeouts = clients
+            .iter()
+            .filter_map(|(session, client)| Some((*session, client.timeout_ms?)))
+            .collect();
         if is_complete {
             for (session, client) in &mut clients {
-                if let (Some(remaining), Some(timeout)) = (remaining_ms.get(session), client.timeout_ms)
+                if let (Some(remaining), Some(timeout)) =
+                    (remaining_ms.get(session), client.timeout_ms)
                     && is_silent(*remaining, timeout.into())
                 {
                     client.connected.get_or_insert(false);
@@ -79,11 +93,18 @@ impl SessionMerger {
 
     /// Whether a server's expiries are useless, because it does not track the console's session. With `localSessionsEnabled`, a session
     /// without ephemeral znodes is known only to its own server.
-    pub(super) fn lacks_clock(&self, answer: &ServerAnswer, own: &OwnSession, now: Instant) -> bool {
+    pub(super) fn lacks_clock(
+        &self,
+        answer: &ServerAnswer,
+        own: &OwnSession,
+        now: Instant,
+    ) -> bool {
         let is_untracked =
             |dump: &SessionDump| !dump.expiries.is_empty() && !dump.expiries.contains_key(&own.id);
-        let is_calibrated =
-            self.clocks.get(&answer.source.server).is_some_and(|clock| clock.is_calibrated(now));
+        let is_calibrated = self
+            .clocks
+            .get(&answer.source.server)
+            .is_some_and(|clock| clock.is_calibrated(now));
         answer.dump.as_ref().is_some_and(is_untracked) && !is_calibrated
     }
 }
@@ -101,32 +122,57 @@ mod tests {
     use super::*;
     use crate::session_info::fixtures::answer;
 
-    const OWN: &OwnSession = &OwnSession { id: SessionId(1), timeout_ms: 10_000, server: None };
+    const OWN: &OwnSession = &OwnSession {
+        id: SessionId(1),
+        timeout_ms: 10_000,
+        server: None,
+    };
 
     fn after_seconds(seconds: u64) -> ClockReading {
         let time = Timestamp(1_000_000 + seconds as i64 * 1_000);
-        ClockReading { instant: Instant::now() + Duration::from_secs(seconds), time }
+        ClockReading {
+            instant: Instant::now() + Duration::from_secs(seconds),
+            time,
+        }
     }
 
     fn silent(server: &str) -> ServerAnswer {
-        ServerAnswer { connections: None, dump: None, ..answer(server, &[], &[]) }
+        ServerAnswer {
+            connections: None,
+            dump: None,
+            ..answer(server, &[], &[])
+        }
     }
 
     #[test]
     fn session_is_merged_from_all_servers() {
         let now = after_seconds(0);
         // The leader's clock shows about 500,000: the console's session has just sent a request, and expires in 10 s.
-        let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (2, 507_000), (3, 503_000)]);
+        let leader = answer(
+            "a:1",
+            &[(1, "c:1")],
+            &[(1, 510_000), (2, 507_000), (3, 503_000)],
+        );
         let follower = answer("b:1", &[(2, "c:2")], &[]);
         let clients = SessionMerger::default().merge(&[leader, follower], true, Some(OWN), now);
         let client = &clients[&SessionId(2)];
-        assert_eq!((client.client.as_deref(), client.server.as_deref()), (Some("c:2"), Some("b:1")));
-        assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(true)));
+        assert_eq!(
+            (client.client.as_deref(), client.server.as_deref()),
+            (Some("c:2"), Some("b:1"))
+        );
+        assert_eq!(
+            (client.timeout_ms, client.connected),
+            (Some(8_000), Some(true))
+        );
         assert_eq!(client.last_operation.as_deref(), Some("PING"));
         let expires = client.expires.unwrap().0;
         assert!((1_006_900..=1_007_100).contains(&expires), "{expires}");
         let gone = &clients[&SessionId(3)];
-        assert_eq!((gone.client.as_deref(), gone.connected), (None, None), "its timeout is unknown");
+        assert_eq!(
+            (gone.client.as_deref(), gone.connected),
+            (None, None),
+            "its timeout is unknown"
+        );
         assert!(gone.expires.unwrap().0 < expires);
     }
 
@@ -135,17 +181,29 @@ mod tests {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
         let mut follower = answer("b:1", &[], &[]);
-        follower.dump =
-            Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
-        let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 500_000 + left_ms)]);
+        follower.dump = Some(SessionDump {
+            timeouts: [(SessionId(3), 30_000)].into(),
+            ..SessionDump::default()
+        });
+        let leader = answer(
+            "a:1",
+            &[(1, "c:1")],
+            &[(1, 510_000), (3, 500_000 + left_ms)],
+        );
         merger.merge(&[leader, follower], is_complete, Some(OWN), now)[&SessionId(3)].connected
     }
 
     #[test]
     fn silent_session_counts_as_disconnected() {
         // The client may have moved between the answers. Then it pings every ten seconds.
-        assert_eq!([30_000, 20_000, 15_600].map(|left| is_connected(true, left)), [None; 3]);
-        assert_eq!([15_400, 1_000, -500].map(|left| is_connected(true, left)), [Some(false); 3]);
+        assert_eq!(
+            [30_000, 20_000, 15_600].map(|left| is_connected(true, left)),
+            [None; 3]
+        );
+        assert_eq!(
+            [15_400, 1_000, -500].map(|left| is_connected(true, left)),
+            [Some(false); 3]
+        );
         assert_eq!(is_connected(false, 1_000), None, "a server does not answer");
     }
 
@@ -153,8 +211,10 @@ mod tests {
     fn session_without_expiry_is_not_disconnected() {
         let mut merger = SessionMerger::default();
         let mut follower = answer("b:1", &[(1, "c:1")], &[]);
-        follower.dump =
-            Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
+        follower.dump = Some(SessionDump {
+            timeouts: [(SessionId(3), 30_000)].into(),
+            ..SessionDump::default()
+        });
         for poll in 0..30 {
             let now = after_seconds(5 * poll);
             let clients = merger.merge(std::slice::from_ref(&follower), true, Some(OWN), now);
@@ -166,20 +226,30 @@ mod tests {
     fn session_timeout_is_remembered_after_disconnect() {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
-        let connected = answer("a:1", &[(1, "c:1"), (3, "c:3")], &[(1, 510_000), (3, 508_000)]);
+        let connected = answer(
+            "a:1",
+            &[(1, "c:1"), (3, "c:3")],
+            &[(1, 510_000), (3, 508_000)],
+        );
         merger.merge(&[connected], true, Some(OWN), now);
         let later = after_seconds(8);
-        let lost =
-            ServerAnswer { at: later.instant, ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)]) };
+        let lost = ServerAnswer {
+            at: later.instant,
+            ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)])
+        };
         let client = &merger.merge(&[lost], true, Some(OWN), later)[&SessionId(3)];
-        assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(false)));
+        assert_eq!(
+            (client.timeout_ms, client.connected),
+            (Some(8_000), Some(false))
+        );
     }
 
     #[test]
     fn unanswered_query_leaves_connection_state_unknown() {
         let now = after_seconds(0);
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 503_000)]);
-        let clients = SessionMerger::default().merge(&[leader, silent("b:1")], false, Some(OWN), now);
+        let clients =
+            SessionMerger::default().merge(&[leader, silent("b:1")], false, Some(OWN), now);
         assert_eq!(clients[&SessionId(3)].connected, None);
         assert_eq!(clients[&SessionId(1)].connected, Some(true));
     }
@@ -193,13 +263,17 @@ mod tests {
             answer("d:1", &[], &[]),
         ];
         merger.merge(&answers, true, Some(OWN), now);
-        assert_eq!(answers.map(|answer| merger.lacks_clock(&answer, OWN, now.instant)), [true, false, false]);
+        assert_eq!(
+            answers.map(|answer| merger.lacks_clock(&answer, OWN, now.instant)),
+            [true, false, false]
+        );
     }
 
     #[test]
     fn expiry_needs_the_console_session() {
         let now = after_seconds(0);
-        let clients = SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], true, None, now);
+        let clients =
+            SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], true, None, now);
         assert_eq!(clients[&SessionId(3)].expires, None);
     }
 }

@@ -94,7 +94,11 @@ impl WatchFilter {
     pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
         let path = below_chroot(&self.chroot, server_path)?;
         let is_selected = self.locks.iter().any(|lock| belongs_to_lock(lock, path));
-        if is_selected { ZnodePath::parse(path).ok() } else { None }
+        if is_selected {
+            ZnodePath::parse(path).ok()
+        } else {
+            None
+        }
     }
 }
 
@@ -120,7 +124,11 @@ fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Option<&'a str>
 /// `Semaphore.__init__`).
 pub(super) fn belongs_to_lock(lock: &ZnodePath, path: &str) -> bool {
     let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
-    let rest = if lock.is_root() { Some("") } else { path.strip_prefix(lock.as_str()) };
+    let rest = if lock.is_root() {
+        Some("")
+    } else {
+        path.strip_prefix(lock.as_str())
+    };
     rest.is_some_and(|rest| below(rest) || rest.strip_prefix("-__lock__").is_some_and(below))
 }
 
@@ -133,8 +141,13 @@ pub(super) fn normalize_address(text: &str) -> Option<String> {
     }
     let (host, port) = text.rsplit_once(':')?;
     let port: u16 = port.parse().ok()?;
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let (bare, zone) = bare.split_once('%').map_or((bare, None), |(bare, zone)| (bare, Some(zone)));
+    let bare = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+        .unwrap_or(host);
+    let (bare, zone) = bare
+        .split_once('%')
+        .map_or((bare, None), |(bare, zone)| (bare, Some(zone)));
     if let (Ok(address), true) = (bare.parse::<Ipv6Addr>(), zone.is_none_or(is_printable_word)) {
         let zone = zone.map(|zone| format!("%{zone}")).unwrap_or_default();
         return Some(format!("[{address}{zone}]:{port}"));
@@ -177,14 +190,35 @@ mod tests {
     #[test]
     fn watch_filter_matches_only_its_locks() {
         let path = |text: &str| ZnodePath::parse(text).unwrap();
-        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![path("/l/a"), path("/s")] };
-        for kept in ["/l/a", "/l/a/x", "/s-__lock__/y", "/s-__lock__", "/s/leases/z"] {
+        let filter = WatchFilter {
+            chroot: ZnodePath::root(),
+            locks: vec![path("/l/a"), path("/s")],
+        };
+        for kept in [
+            "/l/a",
+            "/l/a/x",
+            "/s-__lock__/y",
+            "/s-__lock__",
+            "/s/leases/z",
+        ] {
             assert_eq!(filter.matching_path(kept), Some(path(kept)), "{kept}");
         }
-        for dropped in ["/l", "/l/ab", "/", "/s-__lock__2", "/s2", "l/a", "/l/a//b", ""] {
+        for dropped in [
+            "/l",
+            "/l/ab",
+            "/",
+            "/s-__lock__2",
+            "/s2",
+            "l/a",
+            "/l/a//b",
+            "",
+        ] {
             assert_eq!(filter.matching_path(dropped), None, "{dropped}");
         }
-        let filter = WatchFilter { chroot: path("/app"), locks: vec![path("/l")] };
+        let filter = WatchFilter {
+            chroot: path("/app"),
+            locks: vec![path("/l")],
+        };
         assert_eq!(filter.matching_path("/app/l/x"), Some(path("/l/x")));
         assert_eq!(filter.matching_path("/l/x"), None);
         assert_eq!(filter.matching_path("/app"), None);

@@ -88,7 +88,11 @@ pub(super) struct ServerWatches {
 impl OwnSession {
     pub(super) fn of(session: &SessionHandle) -> Self {
         let timeout_ms = i64::try_from(session.timeout().as_millis()).unwrap_or(i64::MAX);
-        Self { id: session.id(), timeout_ms, server: session.server() }
+        Self {
+            id: session.id(),
+            timeout_ms,
+            server: session.server(),
+        }
     }
 }
 
@@ -96,14 +100,25 @@ impl ServerAnswer {
     pub(super) fn pending(target: &Target) -> Self {
         let problem = "The server has not answered yet.".to_owned();
         let missing = Self::missing(target.server.to_string(), target.origin, problem);
-        Self { address: Some(target.server.clone()), ..missing }
+        Self {
+            address: Some(target.server.clone()),
+            ..missing
+        }
     }
 
     pub(super) fn unaddressed(member: &Member) -> Self {
-        let host = member.host.as_ref().map(|host| format!(" ({host})")).unwrap_or_default();
+        let host = member
+            .host
+            .as_ref()
+            .map(|host| format!(" ({host})"))
+            .unwrap_or_default();
         let problem = "/zookeeper/config has no client address for this server that the console can use. Add the address to the \
                        connect string, and allow `conf` so that the console can tell the servers apart.";
-        Self::missing(format!("server.{}{host}", member.id), Origin::Learned(member.id), problem.to_owned())
+        Self::missing(
+            format!("server.{}{host}", member.id),
+            Origin::Learned(member.id),
+            problem.to_owned(),
+        )
     }
 
     /// Replaces an answer that came from another member.
@@ -116,7 +131,11 @@ impl ServerAnswer {
 
     pub(super) fn missing(server: String, origin: Origin, problem: String) -> Self {
         Self {
-            source: SessionSource { server, by: SourceKind::Nothing, problem: Some(problem) },
+            source: SessionSource {
+                server,
+                by: SourceKind::Nothing,
+                problem: Some(problem),
+            },
             address: None,
             origin,
             member_id: origin.member_id(),
@@ -128,7 +147,10 @@ impl ServerAnswer {
     }
 
     pub(super) fn has_connection_of(&self, session: SessionId) -> bool {
-        self.connections.iter().flatten().any(|connection| connection.session == session)
+        self.connections
+            .iter()
+            .flatten()
+            .any(|connection| connection.session == session)
     }
 }
 
@@ -141,11 +163,17 @@ impl ServerWatches {
     ) -> Self {
         let before: BTreeSet<_> = before.iter().map(ClientConnection::key).collect();
         let sessions = |was_there: bool| {
-            let connections =
-                after.iter().filter(|connection| before.contains(&connection.key()) == was_there);
+            let connections = after
+                .iter()
+                .filter(|connection| before.contains(&connection.key()) == was_there);
             connections.map(|connection| connection.session).collect()
         };
-        Self { zxid, watchers, stayed: sessions(true), arrived: sessions(false) }
+        Self {
+            zxid,
+            watchers,
+            stayed: sessions(true),
+            arrived: sessions(false),
+        }
     }
 }
 
@@ -153,9 +181,16 @@ impl PolledServer {
     /// Takes no credentials from `cluster`, because the address may come from ZooKeeper.
     pub(super) fn new(target: &Target, cluster: &Cluster, metrics: &Metrics) -> Self {
         let Target { server, origin } = target;
-        let on_same_host =
-            cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
-        let url = cluster.admin.as_ref().filter(|url| origin.is_configured() || url.fits_any_server());
+        let on_same_host = cluster
+            .mirror_access
+            .connect
+            .servers()
+            .filter(|other| other.host == server.host)
+            .count();
+        let url = cluster
+            .admin
+            .as_ref()
+            .filter(|url| origin.is_configured() || url.fits_any_server());
         let admin = url.map(|url| Admin {
             server: AdminServer::new(url.for_server(server)),
             is_verified: origin.is_configured() && on_same_host == 1 && !url.is_default(),
@@ -171,7 +206,11 @@ impl PolledServer {
     }
 
     /// Queries connections and sessions.
-    pub(super) async fn sessions(&mut self, filter: &OwnerFilter, own: Option<&OwnSession>) -> ServerAnswer {
+    pub(super) async fn sessions(
+        &mut self,
+        filter: &OwnerFilter,
+        own: Option<&OwnSession>,
+    ) -> ServerAnswer {
         let mut at = Instant::now();
         let (mut connections, mut dump) = self.query_admin(filter).await.unwrap_or_default();
         let (mut by, mut problem) = (SourceKind::AdminServer, None);
@@ -182,42 +221,76 @@ impl PolledServer {
                 self.query(four_letter::connections(&self.target.server)),
                 self.query(four_letter::dump(&self.target.server, filter))
             );
-            let errors = [("cons", cons_answer.as_ref().err()), ("dump", dump_answer.as_ref().err())];
-            let errors: Vec<_> =
-                errors.into_iter().filter_map(|(word, error)| Some((word, *error?))).collect();
+            let errors = [
+                ("cons", cons_answer.as_ref().err()),
+                ("dump", dump_answer.as_ref().err()),
+            ];
+            let errors: Vec<_> = errors
+                .into_iter()
+                .filter_map(|(word, error)| Some((word, *error?)))
+                .collect();
             problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
             dump = dump_answer.ok();
             // Since 3.5, `dump` lists the connections too, without timeouts and operations.
-            connections = cons_answer.ok().or_else(|| dump.as_ref()?.connections.clone());
+            connections = cons_answer
+                .ok()
+                .or_else(|| dump.as_ref()?.connections.clone());
         } else if !is_complete {
             problem = Some(self.describe_problem(&[]));
         }
         if connections.is_none() && dump.is_none() {
             by = SourceKind::Nothing;
         }
-        let is_balanced = connections.as_ref().is_some_and(|connections| self.is_balanced(connections, own));
-        let problem = if is_balanced { Some(BALANCED.to_owned()) } else { problem };
+        let is_balanced = connections
+            .as_ref()
+            .is_some_and(|connections| self.is_balanced(connections, own));
+        let problem = if is_balanced {
+            Some(BALANCED.to_owned())
+        } else {
+            problem
+        };
 
-        let source = SessionSource { server: self.target.server.to_string(), by, problem };
-        ServerAnswer { source, is_balanced, connections, dump, at, ..ServerAnswer::pending(&self.target) }
+        let source = SessionSource {
+            server: self.target.server.to_string(),
+            by,
+            problem,
+        };
+        ServerAnswer {
+            source,
+            is_balanced,
+            connections,
+            dump,
+            at,
+            ..ServerAnswer::pending(&self.target)
+        }
     }
 
     /// Whether this list of connections, or an earlier one, came from another server than that of the console's session.
     fn is_balanced(&self, connections: &[ClientConnection], own: Option<&OwnSession>) -> bool {
         let is_candidate = |own: &&OwnSession| {
-            self.target.origin == Origin::Unmatched && own.server.as_ref() == Some(&self.target.server)
+            self.target.origin == Origin::Unmatched
+                && own.server.as_ref() == Some(&self.target.server)
         };
-        let Some(own) = own.filter(is_candidate) else { return false };
+        let Some(own) = own.filter(is_candidate) else {
+            return false;
+        };
 
         let mut missed = self.missed_session.lock();
-        if connections.iter().all(|connection| connection.session != own.id) {
+        if connections
+            .iter()
+            .all(|connection| connection.session != own.id)
+        {
             *missed = Some(own.id);
         }
         *missed == Some(own.id)
     }
 
     /// The id of the member that gave this answer.
-    pub(super) async fn identify(&self, answer: &ServerAnswer, own: Option<&OwnSession>) -> Option<u64> {
+    pub(super) async fn identify(
+        &self,
+        answer: &ServerAnswer,
+        own: Option<&OwnSession>,
+    ) -> Option<u64> {
         if answer.connections.is_none() || answer.is_balanced {
             return None;
         }
@@ -226,22 +299,34 @@ impl PolledServer {
         if let Some(own) = own.filter(|own| answer.has_connection_of(own.id)) {
             return Some(own.id.0.to_be_bytes()[0].into());
         }
-        self.query_either(AdminServer::member_id, four_letter::member_id).await.ok()
+        self.query_either(AdminServer::member_id, four_letter::member_id)
+            .await
+            .ok()
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
-        self.query_either(AdminServer::status, four_letter::status).await
+        self.query_either(AdminServer::status, four_letter::status)
+            .await
     }
 
     pub(super) async fn dump(&self, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
-        self.query_either(|admin| admin.dump(filter), |server| four_letter::dump(server, filter)).await
+        self.query_either(
+            |admin| admin.dump(filter),
+            |server| four_letter::dump(server, filter),
+        )
+        .await
     }
 
     async fn connections(&self) -> Result<Vec<ClientConnection>, QueryError> {
-        match self.query_either(AdminServer::connections, four_letter::connections).await {
-            Err(QueryError::NotAllowed) => {
-                self.dump(&OwnerFilter::default()).await?.connections.ok_or(QueryError::NotAllowed)
-            }
+        match self
+            .query_either(AdminServer::connections, four_letter::connections)
+            .await
+        {
+            Err(QueryError::NotAllowed) => self
+                .dump(&OwnerFilter::default())
+                .await?
+                .connections
+                .ok_or(QueryError::NotAllowed),
             result => result,
         }
     }
@@ -254,22 +339,39 @@ impl PolledServer {
         own: Option<&OwnSession>,
     ) -> Result<ServerWatches, String> {
         let explain = |word: &'static str, command: &'static str| {
-            let name = if self.available_admin().is_some() { command } else { word };
+            let name = if self.available_admin().is_some() {
+                command
+            } else {
+                word
+            };
             move |error: QueryError| {
                 let advice = match error {
-                    QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
+                    QueryError::NotAllowed => {
+                        " To allow it, add it to 4lw.commands.whitelist in zoo.cfg."
+                    }
                     _ => "",
                 };
                 format!("The watches are unknown. `{name}`: {error}.{advice}")
             }
         };
 
-        let status = self.status().await.map_err(explain("srvr", "server_stats"))?;
-        let before = self.connections().await.map_err(explain("cons", "connections"))?;
-        let watchers =
-            self.query_either(|admin| admin.watches(filter), |server| four_letter::watches(server, filter));
+        let status = self
+            .status()
+            .await
+            .map_err(explain("srvr", "server_stats"))?;
+        let before = self
+            .connections()
+            .await
+            .map_err(explain("cons", "connections"))?;
+        let watchers = self.query_either(
+            |admin| admin.watches(filter),
+            |server| four_letter::watches(server, filter),
+        );
         let watchers = watchers.await.map_err(explain("wchp", "watches_by_path"))?;
-        let after = self.connections().await.map_err(explain("cons", "connections"))?;
+        let after = self
+            .connections()
+            .await
+            .map_err(explain("cons", "connections"))?;
 
         if self.is_balanced(&before, own) || self.is_balanced(&after, own) {
             return Err(BALANCED.to_owned());
@@ -295,7 +397,10 @@ impl PolledServer {
     }
 
     fn available_admin(&self) -> Option<&AdminServer> {
-        self.admin.as_ref().filter(|admin| admin.status == AdminStatus::Available).map(|admin| &admin.server)
+        self.admin
+            .as_ref()
+            .filter(|admin| admin.status == AdminStatus::Available)
+            .map(|admin| &admin.server)
     }
 
     /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
@@ -327,18 +432,27 @@ impl PolledServer {
                 return None;
             }
         }
-        let (connections, dump) =
-            tokio::join!(self.query(server.connections()), self.query(server.dump(filter)));
+        let (connections, dump) = tokio::join!(
+            self.query(server.connections()),
+            self.query(server.dump(filter))
+        );
         self.admin.as_mut()?.status = match (&connections, &dump) {
             (Ok(_), Ok(_)) => AdminStatus::Available,
-            (Err(error), _) | (_, Err(error)) => AdminStatus::Unavailable(Instant::now(), describe(error)),
+            (Err(error), _) | (_, Err(error)) => {
+                AdminStatus::Unavailable(Instant::now(), describe(error))
+            }
         };
         Some((connections.ok(), dump.ok()))
     }
 
-    async fn query<T>(&self, query: impl Future<Output = Result<T, QueryError>>) -> Result<T, QueryError> {
+    async fn query<T>(
+        &self,
+        query: impl Future<Output = Result<T, QueryError>>,
+    ) -> Result<T, QueryError> {
         self.metrics.session_queries.inc();
-        let answer = timeout(QUERY_TIMEOUT, query).await.unwrap_or(Err(QueryError::Timeout));
+        let answer = timeout(QUERY_TIMEOUT, query)
+            .await
+            .unwrap_or(Err(QueryError::Timeout));
         if answer.is_err() {
             self.metrics.session_query_failures.inc();
         }
@@ -348,9 +462,16 @@ impl PolledServer {
     /// Describes the failure and its fix. `errors` come from the four-letter words.
     fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
         let admin = match &self.admin {
-            None => "`admin` in the console's configuration is \"off\", or has no {host}.".to_owned(),
-            Some(Admin { status: AdminStatus::Unavailable(_, problem), .. }) => problem.clone(),
-            Some(Admin { server, .. }) => format!("The AdminServer at {} was not queried.", server.url),
+            None => {
+                "`admin` in the console's configuration is \"off\", or has no {host}.".to_owned()
+            }
+            Some(Admin {
+                status: AdminStatus::Unavailable(_, problem),
+                ..
+            }) => problem.clone(),
+            Some(Admin { server, .. }) => {
+                format!("The AdminServer at {} was not queried.", server.url)
+            }
         };
         if self.target.server.tls {
             return format!(
@@ -363,9 +484,15 @@ impl PolledServer {
                 "{admin} Four-letter words are turned off in the console's configuration (`four_letter_words`)."
             );
         }
-        let words: Vec<_> = errors.iter().map(|(word, error)| format!("`{word}`: {error}")).collect();
+        let words: Vec<_> = errors
+            .iter()
+            .map(|(word, error)| format!("`{word}`: {error}"))
+            .collect();
         let words = words.join(", ");
-        if errors.iter().any(|(_, error)| *error == QueryError::NotAllowed) {
+        if errors
+            .iter()
+            .any(|(_, error)| *error == QueryError::NotAllowed)
+        {
             return format!(
                 "{words}. To allow them, set 4lw.commands.whitelist=srvr,cons,dump,wchs,wchp in zoo.cfg and restart the \
                  server, or enable its AdminServer (admin.enableServer=true). {admin}"

@@ -23,13 +23,22 @@ pub(super) struct ServerClock {
 
 impl ServerClock {
     pub(super) fn new() -> Self {
-        Self { start: Instant::now(), offsets: VecDeque::new(), calibrated_at: None }
+        Self {
+            start: Instant::now(),
+            offsets: VecDeque::new(),
+            calibrated_at: None,
+        }
     }
 
     /// Learns from the expiry of a session with this timeout that sent a request at `now`.
     pub(super) fn calibrate(&mut self, expiry_ms: i64, timeout_ms: i64, now: Instant) {
-        let offset = expiry_ms.saturating_sub(timeout_ms).saturating_sub(self.elapsed_ms(now));
-        if self.offset(now).is_some_and(|before| before.abs_diff(offset) > MAX_JUMP_MS) {
+        let offset = expiry_ms
+            .saturating_sub(timeout_ms)
+            .saturating_sub(self.elapsed_ms(now));
+        if self
+            .offset(now)
+            .is_some_and(|before| before.abs_diff(offset) > MAX_JUMP_MS)
+        {
             self.offsets.clear();
         }
         if self.offsets.len() == MAX_SAMPLES {
@@ -41,7 +50,11 @@ impl ServerClock {
 
     /// The time from `now` to an expiry, negative if it has passed; `None` without a recent sample.
     pub(super) fn remaining_ms(&self, expiry_ms: i64, now: Instant) -> Option<i64> {
-        Some(expiry_ms.saturating_sub(self.elapsed_ms(now)).saturating_sub(self.offset(now)?))
+        Some(
+            expiry_ms
+                .saturating_sub(self.elapsed_ms(now))
+                .saturating_sub(self.offset(now)?),
+        )
     }
 
     pub(super) fn is_calibrated(&self, now: Instant) -> bool {
@@ -50,7 +63,11 @@ impl ServerClock {
 
     fn offset(&self, now: Instant) -> Option<i64> {
         let is_recent = now.duration_since(self.calibrated_at?) <= MAX_SAMPLE_AGE;
-        if is_recent { self.offsets.iter().min().copied() } else { None }
+        if is_recent {
+            self.offsets.iter().min().copied()
+        } else {
+            None
+        }
     }
 
     fn elapsed_ms(&self, now: Instant) -> i64 {
@@ -83,7 +100,10 @@ mod tests {
                 let expected = silent - zero - elapsed;
                 let error = expected - remaining;
                 assert!((0..=TICK).contains(&error), "{zero} {sample}: {error}");
-                assert!(error <= max_error, "{zero} {sample}: {error} after {max_error}");
+                assert!(
+                    error <= max_error,
+                    "{zero} {sample}: {error} after {max_error}"
+                );
                 // The oldest samples are dropped, because clocks drift.
                 max_error = if sample < 10 { error } else { TICK };
             }
@@ -99,7 +119,10 @@ mod tests {
         assert_eq!(clock.remaining_ms(25_000, now), Some(20_000));
         clock.calibrate(1_000_020_000, 15_000, now);
         assert_eq!(clock.remaining_ms(1_000_025_000, now), Some(20_000));
-        assert_eq!(clock.remaining_ms(1_000_025_000, now + MAX_SAMPLE_AGE * 2), None);
+        assert_eq!(
+            clock.remaining_ms(1_000_025_000, now + MAX_SAMPLE_AGE * 2),
+            None
+        );
     }
 
     #[test]

@@ -61,7 +61,10 @@ impl ViewSource for UserViews<'_> {
         let visible = self.app.visible(self.app.cluster(cluster)?, self.principal);
         if let View::Journal { path, limit } = view {
             let journal = visible.latest_events(path.as_ref(), *limit);
-            return Some((RevisionId(journal.newest), SharedView::new(Content::Journal(journal), None)));
+            return Some((
+                RevisionId(journal.newest),
+                SharedView::new(Content::Journal(journal), None),
+            ));
         }
         let revision = visible.revision();
         let (id, shared) = self.cache.get(cluster, view, &revision, self.max_age);
@@ -100,14 +103,28 @@ pub(super) async fn serve(
     let Ok(socket) = open_socket(upgrade).await else {
         return tracing::debug!("a browser left before its stream was open");
     };
-    let mut connection = Connection { app: &app, principal: &principal, socket, codec };
-    let Some(_permit) = acquire_stream(&streams.open, &principal, app.config.limits.streams_per_person)
-    else {
-        return connection.say_bye("you have too many pages of this console open; close one").await;
+    let mut connection = Connection {
+        app: &app,
+        principal: &principal,
+        socket,
+        codec,
     };
-    if app.metrics.stream_clients.inc() >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX) {
+    let Some(_permit) = acquire_stream(
+        &streams.open,
+        &principal,
+        app.config.limits.streams_per_person,
+    ) else {
+        return connection
+            .say_bye("you have too many pages of this console open; close one")
+            .await;
+    };
+    if app.metrics.stream_clients.inc()
+        >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX)
+    {
         app.metrics.stream_clients.dec();
-        return connection.say_bye("too many browsers are connected; close one").await;
+        return connection
+            .say_bye("too many browsers are connected; close one")
+            .await;
     }
     let Err(disconnect) = connection.run(&streams).await;
     match disconnect {
@@ -117,7 +134,9 @@ pub(super) async fn serve(
         }
         Disconnect::Bye(reason) => {
             connection.say_bye(reason).await;
-            timeout(HEARTBEAT_INTERVAL, connection.socket.close(None)).await.ok();
+            timeout(HEARTBEAT_INTERVAL, connection.socket.close(None))
+                .await
+                .ok();
         }
     }
     app.metrics.stream_clients.dec();
@@ -129,11 +148,21 @@ impl Connection<'_> {
         let hello = ServerFrame::Hello {
             version: VERSION.to_owned(),
             at: clock::now(),
-            clusters: app.clusters.iter().map(|cluster| cluster.config.name.clone()).collect(),
+            clusters: app
+                .clusters
+                .iter()
+                .map(|cluster| cluster.config.name.clone())
+                .collect(),
             read_only: app.config.read_only,
         };
         self.send(&hello).await?;
-        let mut views = UserViews { app, cache, principal, max_age: Duration::ZERO, stale: Cell::new(false) };
+        let mut views = UserViews {
+            app,
+            cache,
+            principal,
+            max_age: Duration::ZERO,
+            stale: Cell::new(false),
+        };
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
         let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
         let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
@@ -207,11 +236,24 @@ impl Connection<'_> {
     }
 
     async fn say_bye(&mut self, reason: &str) {
-        self.send(&ServerFrame::Bye { reason: reason.to_owned() }).await.ok();
+        self.send(&ServerFrame::Bye {
+            reason: reason.to_owned(),
+        })
+        .await
+        .ok();
     }
 
-    async fn refuse(&mut self, id: Option<SubscriptionId>, refusal: Refusal) -> Result<(), Disconnect> {
-        self.send(&ServerFrame::Refused { id, code: refusal.code, detail: refusal.detail }).await
+    async fn refuse(
+        &mut self,
+        id: Option<SubscriptionId>,
+        refusal: Refusal,
+    ) -> Result<(), Disconnect> {
+        self.send(&ServerFrame::Refused {
+            id,
+            code: refusal.code,
+            detail: refusal.detail,
+        })
+        .await
     }
 
     async fn send_updates(&mut self, updates: &[Update]) -> Result<(), Disconnect> {
@@ -221,15 +263,30 @@ impl Connection<'_> {
         Ok(())
     }
 
-    async fn send_past_views(&mut self, subscriptions: &mut Subscriptions) -> Result<(), Disconnect> {
-        for PastView { id, cluster, view, at } in subscriptions.take_past_views() {
-            let Some(cluster) = self.app.cluster(&cluster) else { continue };
+    async fn send_past_views(
+        &mut self,
+        subscriptions: &mut Subscriptions,
+    ) -> Result<(), Disconnect> {
+        for PastView {
+            id,
+            cluster,
+            view,
+            at,
+        } in subscriptions.take_past_views()
+        {
+            let Some(cluster) = self.app.cluster(&cluster) else {
+                continue;
+            };
             let (app, principal) = (self.app, self.principal);
             // Boxed, because this large future would otherwise take memory in every connection.
-            match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await }).await {
+            match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await })
+                .await
+            {
                 Ok(revision) => {
-                    let (revision, view) = (revision.id(), SharedView::new(revision.view(&view), None));
-                    self.send_updates(&[Update::Snapshot { id, revision, view }]).await?;
+                    let (revision, view) =
+                        (revision.id(), SharedView::new(revision.view(&view), None));
+                    self.send_updates(&[Update::Snapshot { id, revision, view }])
+                        .await?;
                 }
                 Err(refusal) => self.refuse(Some(id), refusal).await?,
             }
@@ -238,15 +295,28 @@ impl Connection<'_> {
     }
 
     async fn send(&mut self, frame: &ServerFrame) -> Result<(), Disconnect> {
-        self.send_encoded(self.codec.encode(frame).map(|message| Bytes::from(message.into_bytes()))).await
+        self.send_encoded(
+            self.codec
+                .encode(frame)
+                .map(|message| Bytes::from(message.into_bytes())),
+        )
+        .await
     }
 
-    async fn send_encoded(&mut self, message: Result<impl Buf, EncodeError>) -> Result<(), Disconnect> {
+    async fn send_encoded(
+        &mut self,
+        message: Result<impl Buf, EncodeError>,
+    ) -> Result<(), Disconnect> {
         let message = message.map_err(|error| {
             tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
-        match timeout(SEND_TIMEOUT, send_in_frames(&mut self.socket, self.codec, message)).await {
+        match timeout(
+            SEND_TIMEOUT,
+            send_in_frames(&mut self.socket, self.codec, message),
+        )
+        .await
+        {
             Ok(Ok(())) => {
                 self.app.metrics.stream_frames.inc();
                 Ok(())
@@ -265,10 +335,15 @@ impl Connection<'_> {
 pub(super) fn handshake(request: &Request) -> Result<(Codec, Response), tungstenite::Error> {
     let mut response = create_response_with_body(request, Body::empty)?;
     let offered = request.headers().get_all(SEC_WEBSOCKET_PROTOCOL).iter();
-    let offered: Vec<_> =
-        offered.filter_map(|names| names.to_str().ok()).flat_map(|names| names.split(',')).collect();
-    let chosen =
-        Codec::ALL.into_iter().find(|codec| offered.iter().any(|name| name.trim() == codec.subprotocol()));
+    let offered: Vec<_> = offered
+        .filter_map(|names| names.to_str().ok())
+        .flat_map(|names| names.split(','))
+        .collect();
+    let chosen = Codec::ALL.into_iter().find(|codec| {
+        offered
+            .iter()
+            .any(|name| name.trim() == codec.subprotocol())
+    });
     if let Some(codec) = chosen {
         let name = HeaderValue::from_static(codec.subprotocol());
         response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
@@ -301,7 +376,11 @@ async fn send_in_frames(
         let frame = message.copy_to_bytes(message.remaining().min(MAX_FRAME_BYTES));
         let last = !message.has_remaining();
         // It waits until the previous frame was written.
-        socket.feed(tungstenite::Message::Frame(Frame::message(frame, kind, last))).await?;
+        socket
+            .feed(tungstenite::Message::Frame(Frame::message(
+                frame, kind, last,
+            )))
+            .await?;
         if last {
             return socket.flush().await;
         }
@@ -311,7 +390,10 @@ async fn send_in_frames(
 
 /// Grows with every revision of every cluster.
 fn revision_sum(app: &App) -> u64 {
-    app.clusters.iter().map(|cluster| cluster.stats().revision.0).fold(0, u64::wrapping_add)
+    app.clusters
+        .iter()
+        .map(|cluster| cluster.stats().revision.0)
+        .fold(0, u64::wrapping_add)
 }
 
 fn request_session_info(app: &App, subscriptions: &Subscriptions) {
@@ -324,17 +406,29 @@ fn request_session_info(app: &App, subscriptions: &Subscriptions) {
 
 /// Waits for a change in any cluster.
 async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
-    let changes = clusters.iter_mut().map(|cluster| cluster.changed(includes_events));
+    let changes = clusters
+        .iter_mut()
+        .map(|cluster| cluster.changed(includes_events));
     changes.collect::<FuturesUnordered<_>>().next().await;
 }
 
 fn heartbeat(app: &App, actions: &Actions) -> ServerFrame {
     let heartbeat = |cluster: &MirroredCluster| {
-        let MirrorStats { revision, stale_ms, .. } = cluster.stats();
+        let MirrorStats {
+            revision, stale_ms, ..
+        } = cluster.stats();
         ClusterHeartbeat { revision, stale_ms }
     };
     // Each count only grows, so the sum changes whenever one of them does.
-    let notice = app.authorizer.freeze.change_count().wrapping_add(actions.approval_change_count());
+    let notice = app
+        .authorizer
+        .freeze
+        .change_count()
+        .wrapping_add(actions.approval_change_count());
     let clusters = app.clusters.iter().map(heartbeat).collect();
-    ServerFrame::Heartbeat { at: clock::now(), clusters, notice }
+    ServerFrame::Heartbeat {
+        at: clock::now(),
+        clusters,
+        notice,
+    }
 }

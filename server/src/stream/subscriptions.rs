@@ -9,8 +9,8 @@ use serde::Serialize;
 use tokio::time::{Duration, Instant};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::{
-    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, SubscriptionId, Timestamp,
-    View,
+    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, SubscriptionId,
+    Timestamp, View,
 };
 
 use crate::auth::Visibility;
@@ -25,8 +25,17 @@ pub(super) trait ViewSource {
 /// A message that brings a subscription up to date.
 #[derive(Debug)]
 pub(super) enum Update {
-    Snapshot { id: SubscriptionId, revision: RevisionId, view: Arc<SharedView> },
-    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: Arc<EncodedValue<Delta>> },
+    Snapshot {
+        id: SubscriptionId,
+        revision: RevisionId,
+        view: Arc<SharedView>,
+    },
+    Delta {
+        id: SubscriptionId,
+        from: RevisionId,
+        to: RevisionId,
+        delta: Arc<EncodedValue<Delta>>,
+    },
 }
 
 /// A view of the past. It never changes, so it is sent once.
@@ -57,7 +66,10 @@ struct Subscription {
 
 impl Subscriptions {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, subscriptions: BTreeMap::new() }
+        Self {
+            limit,
+            subscriptions: BTreeMap::new(),
+        }
     }
 
     /// Applies a message of the browser. A refusal names its subscription if the message could be decoded.
@@ -68,19 +80,37 @@ impl Subscriptions {
         source: &impl ViewSource,
     ) -> Result<(), (Option<SubscriptionId>, Refusal)> {
         let frame = codec.decode_client(message);
-        match frame.map_err(|error| (None, Refusal::new(RefusalCode::BadFrame, error_chain(&error))))? {
-            ClientFrame::Subscribe { id, cluster, view, at } => {
+        match frame.map_err(|error| {
+            (
+                None,
+                Refusal::new(RefusalCode::BadFrame, error_chain(&error)),
+            )
+        })? {
+            ClientFrame::Subscribe {
+                id,
+                cluster,
+                view,
+                at,
+            } => {
                 validate(&view, at).map_err(|refusal| (Some(id), refusal))?;
                 if source.view(&cluster, &View::Status).is_none() {
                     let detail = format!("there is no cluster called `{cluster}`");
                     return Err((Some(id), Refusal::new(RefusalCode::UnknownCluster, detail)));
                 }
                 if self.subscriptions.len() >= self.limit && !self.subscriptions.contains_key(&id) {
-                    let detail =
-                        format!("a connection has at most {} subscriptions; end one first", self.limit);
+                    let detail = format!(
+                        "a connection has at most {} subscriptions; end one first",
+                        self.limit
+                    );
                     return Err((Some(id), Refusal::new(RefusalCode::TooMany, detail)));
                 }
-                let subscription = Subscription { cluster, view, at, is_due: true, sent: None };
+                let subscription = Subscription {
+                    cluster,
+                    view,
+                    at,
+                    is_due: true,
+                    sent: None,
+                };
                 self.subscriptions.insert(id, subscription);
             }
             ClientFrame::Unsubscribe { id } => {
@@ -93,34 +123,52 @@ impl Subscriptions {
 
     /// The clusters and their views of the present.
     pub(super) fn views(&self) -> impl Iterator<Item = (&str, &View)> {
-        let present = self.subscriptions.values().filter(|subscription| subscription.at.is_none());
+        let present = self
+            .subscriptions
+            .values()
+            .filter(|subscription| subscription.at.is_none());
         present.map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
     /// The views of the past since the last call.
     pub(super) fn take_past_views(&mut self) -> Vec<PastView> {
-        let due = self.subscriptions.iter_mut().filter(|(_, subscription)| subscription.is_due);
+        let due = self
+            .subscriptions
+            .iter_mut()
+            .filter(|(_, subscription)| subscription.is_due);
         let past = due.filter_map(|(id, subscription)| {
             subscription.is_due = false;
-            let Subscription { cluster, view, at, .. } = subscription;
-            Some(PastView { id: *id, cluster: cluster.clone(), view: view.clone(), at: (*at)? })
+            let Subscription {
+                cluster, view, at, ..
+            } = subscription;
+            Some(PastView {
+                id: *id,
+                cluster: cluster.clone(),
+                view: view.clone(),
+                at: (*at)?,
+            })
         });
         past.collect()
     }
 
     /// Resends all views of the past after a change of the user's visibility.
     pub(super) fn repeat_past_views(&mut self) {
-        self.subscriptions.values_mut().for_each(|subscription| subscription.is_due = true);
+        self.subscriptions
+            .values_mut()
+            .for_each(|subscription| subscription.is_due = true);
     }
 
     pub(super) fn shows_journal(&self) -> bool {
-        self.views().any(|(_, view)| matches!(view, View::Journal { .. }))
+        self.views()
+            .any(|(_, view)| matches!(view, View::Journal { .. }))
     }
 
     /// Returns an update for each subscription whose view has changed since the last call.
     pub(super) fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
-        let updates =
-            self.subscriptions.iter_mut().filter_map(|(id, subscription)| subscription.update(*id, source));
+        let updates = self
+            .subscriptions
+            .iter_mut()
+            .filter_map(|(id, subscription)| subscription.update(*id, source));
         updates.collect()
     }
 }
@@ -132,10 +180,17 @@ impl Subscription {
         }
         let (revision, view) = source.view(&self.cluster, &self.view)?;
         let update = match &self.sent {
-            None => Update::Snapshot { id, revision, view: view.clone() },
-            Some((from, sent)) => {
-                Update::Delta { id, from: *from, to: revision, delta: view.delta_since(sent)? }
-            }
+            None => Update::Snapshot {
+                id,
+                revision,
+                view: view.clone(),
+            },
+            Some((from, sent)) => Update::Delta {
+                id,
+                from: *from,
+                to: revision,
+                delta: view.delta_since(sent)?,
+            },
         };
         self.sent = Some((revision, view));
         Some(update)
@@ -146,12 +201,20 @@ impl Update {
     /// The message. It refers to the shared encoding instead of copying it for each browser.
     pub(super) fn encode(&self, codec: Codec) -> Result<impl Buf + use<>, EncodeError> {
         let (envelope, field) = match self {
-            Self::Snapshot { id, revision, view } => {
-                (codec.snapshot_envelope(*id, *revision), view.content.get(codec)?)
-            }
-            Self::Delta { id, from, to, delta } => (codec.delta_envelope(*id, *from, *to), delta.get(codec)?),
+            Self::Snapshot { id, revision, view } => (
+                codec.snapshot_envelope(*id, *revision),
+                view.content.get(codec)?,
+            ),
+            Self::Delta {
+                id,
+                from,
+                to,
+                delta,
+            } => (codec.delta_envelope(*id, *from, *to), delta.get(codec)?),
         };
-        Ok(Bytes::from(envelope.head).chain(field.clone()).chain(envelope.tail))
+        Ok(Bytes::from(envelope.head)
+            .chain(field.clone())
+            .chain(envelope.tail))
     }
 }
 
@@ -183,7 +246,11 @@ impl ViewCache {
         revision: &VisibleRevision,
         max_age: Duration,
     ) -> (RevisionId, Arc<SharedView>) {
-        let key = (cluster.to_owned(), revision.visibility().clone(), view.clone());
+        let key = (
+            cluster.to_owned(),
+            revision.visibility().clone(),
+            view.clone(),
+        );
         let id = revision.id();
         let now = Instant::now();
         if let Some(cached) = self.views.lock().get(&key)
@@ -209,7 +276,14 @@ impl ViewCache {
             cached => cached.map(|cached| &cached.view),
         };
         let view = SharedView::new(content, previous);
-        views.insert(key, CachedView { revision: id, created_at: now, view: view.clone() });
+        views.insert(
+            key,
+            CachedView {
+                revision: id,
+                created_at: now,
+                view: view.clone(),
+            },
+        );
         (id, view)
     }
 }
@@ -227,7 +301,11 @@ pub(super) struct SharedView {
 impl SharedView {
     pub(super) fn new(content: Content, previous: Option<&Arc<Self>>) -> Arc<Self> {
         let previous = previous.map(Arc::downgrade).unwrap_or_default();
-        Arc::new(Self { content: EncodedValue::new(content), previous, delta: OnceLock::new() })
+        Arc::new(Self {
+            content: EncodedValue::new(content),
+            previous,
+            delta: OnceLock::new(),
+        })
     }
 
     /// Returns `None` if nothing has changed.
@@ -235,10 +313,17 @@ impl SharedView {
         if Arc::ptr_eq(self, sent) {
             return None;
         }
-        let delta =
-            || Delta::between(&sent.content.value, &self.content.value).map(EncodedValue::new).map(Arc::new);
+        let delta = || {
+            Delta::between(&sent.content.value, &self.content.value)
+                .map(EncodedValue::new)
+                .map(Arc::new)
+        };
         let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
-        if is_previous { self.delta.get_or_init(delta).clone() } else { delta() }
+        if is_previous {
+            self.delta.get_or_init(delta).clone()
+        } else {
+            delta()
+        }
     }
 }
 
@@ -251,23 +336,31 @@ pub(super) struct EncodedValue<T> {
 
 impl<T: Serialize> EncodedValue<T> {
     fn new(value: T) -> Self {
-        Self { value, encodings: Default::default() }
+        Self {
+            value,
+            encodings: Default::default(),
+        }
     }
 
     fn get(&self, codec: Codec) -> Result<&Bytes, EncodeError> {
         let cached = &self.encodings[codec as usize];
         match cached.get() {
             Some(bytes) => Ok(bytes),
-            None => {
-                codec.encode(&self.value).map(|message| cached.get_or_init(|| message.into_bytes().into()))
-            }
+            None => codec
+                .encode(&self.value)
+                .map(|message| cached.get_or_init(|| message.into_bytes().into())),
         }
     }
 }
 
 /// Checks the limits on rows and queries, and that a view of the past was recorded.
 fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
-    if at.is_some() && matches!(view, View::Children(_) | View::Node { .. } | View::Journal { .. }) {
+    if at.is_some()
+        && matches!(
+            view,
+            View::Children(_) | View::Node { .. } | View::Journal { .. }
+        )
+    {
         let detail = "this view is not recorded; subscribe to it without `at`";
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
@@ -290,7 +383,10 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
     if query.len() > 1_000 {
-        return Err(Refusal::new(RefusalCode::BadFrame, "`query` must be at most 1000 bytes long"));
+        return Err(Refusal::new(
+            RefusalCode::BadFrame,
+            "`query` must be at most 1000 bytes long",
+        ));
     }
     Ok(())
 }
@@ -313,12 +409,18 @@ mod tests {
         }
 
         fn content(total: u32) -> Content {
-            Content::Children(ChildList { total, ..ChildList::default() })
+            Content::Children(ChildList {
+                total,
+                ..ChildList::default()
+            })
         }
 
         fn advance(&self, total: u32) {
             let mut state = self.0.borrow_mut();
-            *state = (state.0 + 1, SharedView::new(Self::content(total), Some(&state.1)));
+            *state = (
+                state.0 + 1,
+                SharedView::new(Self::content(total), Some(&state.1)),
+            );
         }
     }
 
@@ -335,7 +437,9 @@ mod tests {
         source: &CountingSource,
     ) -> Result<(), RefusalCode> {
         let message = Codec::Json.encode(frame).unwrap();
-        subscriptions.receive(&message, Codec::Json, source).map_err(|(_, refusal)| refusal.code)
+        subscriptions
+            .receive(&message, Codec::Json, source)
+            .map_err(|(_, refusal)| refusal.code)
     }
 
     #[test]
@@ -360,7 +464,9 @@ mod tests {
     #[test]
     fn browser_that_is_behind_gets_its_own_delta() {
         let source = CountingSource::new();
-        let mut browsers: Vec<_> = (0..3).map(|_| (Subscriptions::new(4), Replica::default())).collect();
+        let mut browsers: Vec<_> = (0..3)
+            .map(|_| (Subscriptions::new(4), Replica::default()))
+            .collect();
         for (subscriptions, replica) in &mut browsers {
             let (_, subscribe) = replica.subscribe("demo", View::Overview, None);
             send(subscriptions, &subscribe, &source).unwrap();
@@ -374,26 +480,37 @@ mod tests {
             .iter_mut()
             .map(|(subscriptions, replica)| {
                 let updates = subscriptions.updates(&source);
-                let [Update::Delta { delta, .. }] = updates.as_slice() else { panic!("{updates:?}") };
+                let [Update::Delta { delta, .. }] = updates.as_slice() else {
+                    panic!("{updates:?}")
+                };
                 let delta = delta.clone();
                 deliver(updates, replica);
                 delta
             })
             .collect();
         for (_, replica) in &browsers {
-            assert_eq!(replica.content(SubscriptionId(1)), Some(&CountingSource::content(2)));
+            assert_eq!(
+                replica.content(SubscriptionId(1)),
+                Some(&CountingSource::content(2))
+            );
         }
         let (subscriptions, _) = &mut browsers[0];
         assert!(subscriptions.updates(&source).is_empty());
         assert_eq!(deltas[0].value, deltas[1].value);
-        assert!(!Arc::ptr_eq(&deltas[1], &deltas[2]), "a browser that was behind gets its own delta");
+        assert!(
+            !Arc::ptr_eq(&deltas[1], &deltas[2]),
+            "a browser that was behind gets its own delta"
+        );
     }
 
     #[test]
     fn browsers_at_the_same_revision_share_a_delta() {
         let first = SharedView::new(CountingSource::content(1), None);
         let second = SharedView::new(CountingSource::content(2), Some(&first));
-        assert!(Arc::ptr_eq(&second.delta_since(&first).unwrap(), &second.delta_since(&first).unwrap()));
+        assert!(Arc::ptr_eq(
+            &second.delta_since(&first).unwrap(),
+            &second.delta_since(&first).unwrap()
+        ));
     }
 
     #[test]
@@ -404,12 +521,24 @@ mod tests {
         let (id, subscribe) = replica.subscribe("demo", View::Waits, Some(at));
         send(&mut subscriptions, &subscribe, &source).unwrap();
         assert!(subscriptions.updates(&source).is_empty());
-        let expected = PastView { id, cluster: "demo".to_owned(), view: View::Waits, at };
+        let expected = PastView {
+            id,
+            cluster: "demo".to_owned(),
+            view: View::Waits,
+            at,
+        };
         assert_eq!(subscriptions.take_past_views(), [expected]);
         assert_eq!(subscriptions.take_past_views(), []);
         subscriptions.repeat_past_views();
         assert_eq!(subscriptions.take_past_views().len(), 1);
-        let (_, journal) = replica.subscribe("demo", View::Journal { path: None, limit: 1 }, Some(at));
+        let (_, journal) = replica.subscribe(
+            "demo",
+            View::Journal {
+                path: None,
+                limit: 1,
+            },
+            Some(at),
+        );
         assert!(send(&mut subscriptions, &journal, &source).is_err());
     }
 
@@ -421,7 +550,9 @@ mod tests {
                 message.copy_to_bytes(message.remaining()).to_vec()
             });
             let one = Codec::Postcard.decode(&Message::Binary(binary)).unwrap();
-            let other = Codec::Json.decode(&Message::Text(String::from_utf8(text).unwrap())).unwrap();
+            let other = Codec::Json
+                .decode(&Message::Text(String::from_utf8(text).unwrap()))
+                .unwrap();
             assert_eq!(one, other);
             replica.receive(one);
         }
@@ -433,13 +564,38 @@ mod tests {
         let mut subscriptions = Subscriptions::new(1);
         let mut subscribe = |id: u32, cluster: &str, view: View| {
             let (id, cluster) = (SubscriptionId(id), cluster.to_owned());
-            let frame = ClientFrame::Subscribe { id, cluster, view, at: None };
+            let frame = ClientFrame::Subscribe {
+                id,
+                cluster,
+                view,
+                at: None,
+            };
             send(&mut subscriptions, &frame, &source).err()
         };
-        assert_eq!(subscribe(1, "nowhere", View::Overview), Some(RefusalCode::UnknownCluster));
-        assert_eq!(subscribe(1, "demo", View::Journal { path: None, limit: 0 }), Some(RefusalCode::BadFrame));
+        assert_eq!(
+            subscribe(1, "nowhere", View::Overview),
+            Some(RefusalCode::UnknownCluster)
+        );
+        assert_eq!(
+            subscribe(
+                1,
+                "demo",
+                View::Journal {
+                    path: None,
+                    limit: 0
+                }
+            ),
+            Some(RefusalCode::BadFrame)
+        );
         assert_eq!(subscribe(1, "demo", View::Overview), None);
-        assert_eq!(subscribe(1, "demo", View::Status), None, "the new view replaces the old one");
-        assert_eq!(subscribe(2, "demo", View::Overview), Some(RefusalCode::TooMany));
+        assert_eq!(
+            subscribe(1, "demo", View::Status),
+            None,
+            "the new view replaces the old one"
+        );
+        assert_eq!(
+            subscribe(2, "demo", View::Overview),
+            Some(RefusalCode::TooMany)
+        );
     }
 }

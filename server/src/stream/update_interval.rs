@@ -25,7 +25,12 @@ impl UpdateInterval {
     const BURST_REVISIONS: u64 = 3;
 
     pub(super) fn new(epoch: Instant) -> Self {
-        Self { epoch, interval: Self::MIN, due: Instant::now(), min_interval: Self::MIN }
+        Self {
+            epoch,
+            interval: Self::MIN,
+            due: Instant::now(),
+            min_interval: Self::MIN,
+        }
     }
 
     /// When the next update may be sent.
@@ -36,21 +41,45 @@ impl UpdateInterval {
     /// Records an update that took `cost` and contained no changes.
     pub(super) fn record_empty_update(&mut self, now: Instant, cost: Duration) {
         let pause = (cost * Self::COST_FACTOR).min(Self::MAX);
-        self.due = if self.has_many_browsers() { self.next_shared_tick(now) } else { now + pause };
+        self.due = if self.has_many_browsers() {
+            self.next_shared_tick(now)
+        } else {
+            now + pause
+        };
     }
 
     /// Records an update that took `cost` and contained this many revisions.
-    pub(super) fn record_update(&mut self, now: Instant, revisions: u64, cost: Duration, browsers: u32) {
-        self.min_interval = (Self::PER_BROWSER * browsers).clamp(Self::MIN, Self::MAX_WITH_MANY_BROWSERS);
-        let interval = if revisions >= Self::BURST_REVISIONS { self.interval * 2 } else { self.interval / 2 };
-        self.interval =
-            interval.max(cost * Self::COST_FACTOR).clamp(self.min_interval, Self::MAX.max(self.min_interval));
-        self.due = if self.has_many_browsers() { self.next_shared_tick(now) } else { now + self.interval };
+    pub(super) fn record_update(
+        &mut self,
+        now: Instant,
+        revisions: u64,
+        cost: Duration,
+        browsers: u32,
+    ) {
+        self.min_interval =
+            (Self::PER_BROWSER * browsers).clamp(Self::MIN, Self::MAX_WITH_MANY_BROWSERS);
+        let interval = if revisions >= Self::BURST_REVISIONS {
+            self.interval * 2
+        } else {
+            self.interval / 2
+        };
+        self.interval = interval
+            .max(cost * Self::COST_FACTOR)
+            .clamp(self.min_interval, Self::MAX.max(self.min_interval));
+        self.due = if self.has_many_browsers() {
+            self.next_shared_tick(now)
+        } else {
+            now + self.interval
+        };
     }
 
     /// How old a cached view may be. With many browsers, all get the same view at the same tick.
     pub(super) fn max_view_age(&self) -> Duration {
-        if self.has_many_browsers() { self.min_interval * 4 / 5 } else { Duration::ZERO }
+        if self.has_many_browsers() {
+            self.min_interval * 4 / 5
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn has_many_browsers(&self) -> bool {

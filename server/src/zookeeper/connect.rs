@@ -51,7 +51,9 @@ impl TlsFiles {
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let mut roots = RootCertStore::empty();
         for certificate in read_certificates(&self.ca).map_err(|why| ("ca", why))? {
-            roots.add(certificate).map_err(|error| ("ca", format!("`{}`: {error}", self.ca.display())))?;
+            roots
+                .add(certificate)
+                .map_err(|error| ("ca", format!("`{}`: {error}", self.ca.display())))?;
         }
         let builder = ClientConfig::builder().with_root_certificates(roots);
         let Some((certificate, key)) = &self.client_certificate else {
@@ -60,7 +62,9 @@ impl TlsFiles {
         let chain = read_certificates(certificate).map_err(|why| ("certificate", why))?;
         let private_key = read_private_key(key).map_err(|why| ("key", why))?;
         let config = builder.with_client_auth_cert(chain, private_key);
-        config.map(Arc::new).map_err(|error| ("key", format!("`{}`: {error}", key.display())))
+        config
+            .map(Arc::new)
+            .map_err(|error| ("key", format!("`{}`: {error}", key.display())))
     }
 }
 
@@ -129,18 +133,27 @@ fn without_repeated_chroots(text: &str) -> Option<String> {
             && (server.contains(':') || *own_chroot == chroot)
     };
     let servers: Vec<&str> = parts.iter().map(|(server, _)| server.trim()).collect();
-    parts[first + 1..].iter().any(is_server).then(|| format!("{}{chroot}", servers.join(",")))
+    parts[first + 1..]
+        .iter()
+        .any(is_server)
+        .then(|| format!("{}{chroot}", servers.join(",")))
 }
 
 fn split_chroot(text: &str) -> (&str, &str) {
     let start = text.find("://").map_or(0, |at| at + 3);
-    text[start..].find('/').map_or((text, ""), |at| text.split_at(start + at))
+    text[start..]
+        .find('/')
+        .map_or((text, ""), |at| text.split_at(start + at))
 }
 
 impl Server {
     /// The host, with brackets if it is an IPv6 address.
     pub fn bracketed(&self) -> String {
-        if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
+        if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        }
     }
 
     pub(crate) fn is_host_character(c: char) -> bool {
@@ -148,7 +161,11 @@ impl Server {
     }
 
     /// Sends a four-letter word to the client port. The server answers and closes the connection.
-    pub async fn send_word(&self, word: &str, max_answer_bytes: u64) -> io::Result<Take<TcpStream>> {
+    pub async fn send_word(
+        &self,
+        word: &str,
+        max_answer_bytes: u64,
+    ) -> io::Result<Take<TcpStream>> {
         let mut stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         stream.write_all(word.as_bytes()).await?;
         Ok(stream.take(max_answer_bytes))
@@ -162,19 +179,30 @@ impl Server {
             Some(_) => return Err(format!("`{text}` is not a host name")),
             None => (false, text),
         };
-        let (name, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        let (name, port) = match address
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
+        {
             Some((name, "")) => (name, None),
             Some((name, port)) => (name, Some(port.strip_prefix(':').unwrap_or_default())),
-            None => address.split_once(':').map_or((address, None), |(name, port)| (name, Some(port))),
+            None => address
+                .split_once(':')
+                .map_or((address, None), |(name, port)| (name, Some(port))),
         };
         if name.is_empty() {
-            return Err(format!("`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"));
+            return Err(format!(
+                "`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"
+            ));
         }
         if !name.chars().all(Self::is_host_character) {
             return Err(format!("`{text}` is not a host name"));
         }
         match port.map_or(Ok(default_port), str::parse) {
-            Ok(port @ 1..) => Ok(Self { host: name.to_owned(), port, tls }),
+            Ok(port @ 1..) => Ok(Self {
+                host: name.to_owned(),
+                port,
+                tls,
+            }),
             _ => Err(format!("`{text}` has no port from 1 to 65535")),
         }
     }
@@ -187,7 +215,11 @@ impl fmt::Display for ConnectString {
             let scheme = if server.tls { "tcp+tls://" } else { "" };
             write!(f, "{comma}{scheme}{server}")?;
         }
-        if self.chroot.is_root() { Ok(()) } else { write!(f, "{}", self.chroot) }
+        if self.chroot.is_root() {
+            Ok(())
+        } else {
+            write!(f, "{}", self.chroot)
+        }
     }
 }
 
@@ -212,7 +244,11 @@ mod tests {
             ("a:1/x,y/z", "a:1/x,y/z"),
             ("10.0.0.1:2181/", "10.0.0.1:2181"),
         ] {
-            assert_eq!(ConnectString::parse(text).map(|c| c.to_string()).as_deref(), Ok(canonical), "{text}");
+            assert_eq!(
+                ConnectString::parse(text).map(|c| c.to_string()).as_deref(),
+                Ok(canonical),
+                "{text}"
+            );
         }
     }
 
@@ -233,7 +269,10 @@ mod tests {
             ("a:1/app,b:2/app", "write `a:1,b:2/app`"),
             ("a/app/x, b/app/x", "write `a,b/app/x`"),
             ("a:1/app,b:2", "write `a:1,b:2/app`"),
-            ("tcp+tls://a:1/app,tcp+tls://b:2/app", "write `tcp+tls://a:1,tcp+tls://b:2/app`"),
+            (
+                "tcp+tls://a:1/app,tcp+tls://b:2/app",
+                "write `tcp+tls://a:1,tcp+tls://b:2/app`",
+            ),
         ] {
             let error = ConnectString::parse(text).expect_err(text);
             assert!(error.contains(expected), "{text}: {error}");

@@ -92,7 +92,9 @@ pub enum Error {
     )]
     LoginRequired,
     /// The server also refuses valid credentials of a scheme that `enforce.auth.schemes` does not list.
-    #[error("ZooKeeper refused the console's credentials; check the scheme, the user and the password")]
+    #[error(
+        "ZooKeeper refused the console's credentials; check the scheme, the user and the password"
+    )]
     AuthFailed,
 }
 
@@ -231,7 +233,9 @@ impl From<zk::Error> for Error {
             zk::Error::UnmarshalError { .. } => Self::InvalidReply(error.to_string()),
             zk::Error::UnexpectedError(message) => Self::Client(message),
             // The client's own timeout has no variant (0.11.2, `session/mod.rs`).
-            zk::Error::Custom(custom) if custom.to_string().starts_with("no response") => Self::NoAnswer,
+            zk::Error::Custom(custom) if custom.to_string().starts_with("no response") => {
+                Self::NoAnswer
+            }
             // I/O errors, and the client's move from a read-only server to a writable one.
             zk::Error::Custom(_) => Self::ConnectionLost,
             // The client's enum is `non_exhaustive`. The arms above cover the pinned version.
@@ -250,10 +254,25 @@ mod tests {
     fn codes_unknown_to_the_client_have_their_own_sentences() {
         let codes = [-1, -2, -3, -4, -7, -12, -13, -14, -100, -113, -120];
         let errors = codes.map(|code| Error::from(zk::Error::UnexpectedErrorCode(code)));
-        assert!(!errors.iter().any(|error| matches!(error, Error::UnknownCode(_))), "{errors:?}");
-        assert_eq!(errors.iter().map(Error::to_string).collect::<BTreeSet<_>>().len(), codes.len());
+        assert!(
+            !errors
+                .iter()
+                .any(|error| matches!(error, Error::UnknownCode(_))),
+            "{errors:?}"
+        );
+        assert_eq!(
+            errors
+                .iter()
+                .map(Error::to_string)
+                .collect::<BTreeSet<_>>()
+                .len(),
+            codes.len()
+        );
 
         let future = Error::from(zk::Error::UnexpectedErrorCode(-999));
-        assert!(future.to_string().contains("-999") && !future.is_refusal(), "{future}");
+        assert!(
+            future.to_string().contains("-999") && !future.is_refusal(),
+            "{future}"
+        );
     }
 }

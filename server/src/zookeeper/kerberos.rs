@@ -100,7 +100,9 @@ impl KerberosLogin {
         kdcs: Option<Vec<String>>,
         service: Option<&str>,
     ) -> Result<Self, (&'static str, String)> {
-        let parts = principal.split_once('@').filter(|(name, realm)| is_name(name) && is_name(realm));
+        let parts = principal
+            .split_once('@')
+            .filter(|(name, realm)| is_name(name) && is_name(realm));
         let Some((name, realm)) = parts else {
             let example = "zooscope/host.example.com@EXAMPLE.COM";
             return Err((
@@ -110,7 +112,9 @@ impl KerberosLogin {
         };
 
         let service = service.unwrap_or(DEFAULT_SERVICE);
-        let service = service.strip_suffix(&format!("@{realm}")).unwrap_or(service);
+        let service = service
+            .strip_suffix(&format!("@{realm}"))
+            .unwrap_or(service);
         if !is_name(service) {
             let why = format!(
                 "`{service}` is not a principal of the realm {realm}; write one such as {DEFAULT_SERVICE}"
@@ -119,17 +123,33 @@ impl KerberosLogin {
         }
 
         keytab::read_keys(&keytab, name, realm).map_err(|why| ("keytab", why))?;
-        let kdcs = kdcs.map_or_else(|| krb5_conf::find_kdcs(realm), Ok).and_then(|kdcs| parse_kdcs(&kdcs));
+        let kdcs = kdcs
+            .map_or_else(|| krb5_conf::find_kdcs(realm), Ok)
+            .and_then(|kdcs| parse_kdcs(&kdcs));
         let kdcs = kdcs.map_err(|why| ("kdc", why))?;
-        Ok(Self { name: name.to_owned(), realm: realm.to_owned(), keytab, kdcs, service: service.to_owned() })
+        Ok(Self {
+            name: name.to_owned(),
+            realm: realm.to_owned(),
+            keytab,
+            kdcs,
+            service: service.to_owned(),
+        })
     }
 
     /// Gets a ticket for the server with this host name, as it stands in the connect string.
     pub(super) async fn start(&self, host: &str) -> Result<Exchange, LoginError> {
-        let service = self.service.replace(HOST, &host.trim_end_matches('.').to_ascii_lowercase());
-        let keys = keytab::read_keys(&self.keytab, &self.name, &self.realm).map_err(LoginError::Keytab)?;
+        let service = self
+            .service
+            .replace(HOST, &host.trim_end_matches('.').to_ascii_lowercase());
+        let keys =
+            keytab::read_keys(&self.keytab, &self.name, &self.realm).map_err(LoginError::Keytab)?;
         let granting_ticket = self.request_granting_ticket(&keys).await?;
-        let Ticket { encoded, session_key } = self.request_service_ticket(&granting_ticket, &service).await?;
+        let Ticket {
+            encoded,
+            session_key,
+        } = self
+            .request_service_ticket(&granting_ticket, &service)
+            .await?;
 
         let time = utc_now_with_micros();
         let request = build_ap_req_token(&ApReqOptions {
@@ -143,7 +163,12 @@ impl KerberosLogin {
             seq_number: Some(FIRST_SEQUENCE_NUMBER),
             subkey: None,
         })?;
-        Ok(Exchange { service: self.with_realm(&service), request, session_key, time })
+        Ok(Exchange {
+            service: self.with_realm(&service),
+            request,
+            session_key,
+            time,
+        })
     }
 
     /// The error for a login that is given up while it waits for a ticket.
@@ -165,38 +190,61 @@ impl Exchange {
             .map_err(|_| LoginError::UnverifiedServer(self.service.clone()))?;
 
         // Java sends a key of its own only with `sun.security.krb5.acceptor.subkey`.
-        let subkey = reply.subkey.map(|key| Key::new(key.keytype, key.keyvalue)).transpose()?;
+        let subkey = reply
+            .subkey
+            .map(|key| Key::new(key.keytype, key.keyvalue))
+            .transpose()?;
         let key = subkey.as_ref().unwrap_or(&self.session_key);
-        Ok(gss_wrap_token(key.cipher, &key.bytes, NO_SECURITY_LAYER, 0, FIRST_SEQUENCE_NUMBER.into())?)
+        Ok(gss_wrap_token(
+            key.cipher,
+            &key.bytes,
+            NO_SECURITY_LAYER,
+            0,
+            FIRST_SEQUENCE_NUMBER.into(),
+        )?)
     }
 }
 
 impl Key {
     fn new(cipher: i32, bytes: Vec<u8>) -> Result<Self, LoginError> {
         let bytes = Zeroizing::new(bytes);
-        let cipher = Etype::from_u32(cipher.cast_unsigned()).filter(|cipher| cipher.key_len() == bytes.len());
-        Ok(Self { cipher: cipher.ok_or(LoginError::NoCommonCipher)?, bytes })
+        let cipher = Etype::from_u32(cipher.cast_unsigned())
+            .filter(|cipher| cipher.key_len() == bytes.len());
+        Ok(Self {
+            cipher: cipher.ok_or(LoginError::NoCommonCipher)?,
+            bytes,
+        })
     }
 }
 
 fn is_name(name: &str) -> bool {
     let is_valid = |c: char| c.is_ascii_graphic() && !matches!(c, '@' | '\\');
-    name.split('/').all(|component| !component.is_empty() && component.chars().all(is_valid))
+    name.split('/')
+        .all(|component| !component.is_empty() && component.chars().all(is_valid))
 }
 
 /// The type of a name is only a hint (RFC 4120, 6.2).
 fn principal_name(name: &str) -> PrincipalName {
-    PrincipalName { name_type: NT_PRINCIPAL, name_string: name.split('/').map(str::to_owned).collect() }
+    PrincipalName {
+        name_type: NT_PRINCIPAL,
+        name_string: name.split('/').map(str::to_owned).collect(),
+    }
 }
 
 fn parse_kdcs(addresses: &[String]) -> Result<Vec<Server>, String> {
     if addresses.is_empty() {
-        return Err("the list is empty; write [\"HOST:88\"], or remove it to use krb5.conf".to_owned());
+        return Err(
+            "the list is empty; write [\"HOST:88\"], or remove it to use krb5.conf".to_owned(),
+        );
     }
 
     let parse = |address: &String| {
-        let server = Server::parse(address, KDC_PORT).ok().filter(|server| !server.tls);
-        server.ok_or_else(|| format!("`{address}` is not the address of a KDC; write HOST or HOST:PORT"))
+        let server = Server::parse(address, KDC_PORT)
+            .ok()
+            .filter(|server| !server.tls);
+        server.ok_or_else(|| {
+            format!("`{address}` is not the address of a KDC; write HOST or HOST:PORT")
+        })
     };
     addresses.iter().map(parse).collect()
 }

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::io::{
-    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter, copy, copy_buf,
+    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter, copy,
+    copy_buf,
 };
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -93,7 +94,11 @@ impl Relay {
     /// Fails if there is no free port, or if the certificates cannot be read.
     pub(super) async fn start(options: &ConnectOptions) -> io::Result<Self> {
         // Read for each session, because certificates are renewed while the console runs.
-        let tls = options.tls.as_ref().map(|files| files.client_config()).transpose();
+        let tls = options
+            .tls
+            .as_ref()
+            .map(|files| files.client_config())
+            .transpose();
         let tls = tls.map_err(|(key, why)| io::Error::other(format!("tls.{key}: {why}")))?;
         let tls = tls.map(TlsConnector::from);
         let state = Arc::new(RelayState::default());
@@ -112,17 +117,31 @@ impl Relay {
                 max_reply_bytes: options.max_reply_bytes,
                 state: state.clone(),
             };
-            tokio::spawn(stop.clone().run_until_cancelled_owned(accept(listener, Arc::new(upstream))));
+            tokio::spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(accept(listener, Arc::new(upstream))),
+            );
         }
-        Ok(Self { addresses, state, _stop: stop.drop_guard() })
+        Ok(Self {
+            addresses,
+            state,
+            _stop: stop.drop_guard(),
+        })
     }
 
     /// The relay's port for the server of the newest connection. `options` are those of [`Self::start`].
     pub(super) fn local_server(&self, options: &ConnectOptions) -> Option<Server> {
         let connected = self.state.server.lock().clone()?;
-        let (_, address) =
-            options.connect.servers().zip(&self.addresses).find(|(server, _)| **server == connected)?;
-        Some(Server { host: address.ip().to_string(), port: address.port(), tls: false })
+        let (_, address) = options
+            .connect
+            .servers()
+            .zip(&self.addresses)
+            .find(|(server, _)| **server == connected)?;
+        Some(Server {
+            host: address.ip().to_string(),
+            port: address.port(),
+            tls: false,
+        })
     }
 }
 
@@ -132,7 +151,9 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let Ok(local) = client.local_addr() else { continue };
+        let Ok(local) = client.local_addr() else {
+            continue;
+        };
         if !is_same_user(peer, local) {
             tracing::warn!(%peer, "rejected another user's connection to ZooKeeper through the console");
             continue;
@@ -158,7 +179,8 @@ impl RelayState {
             addresses_by_cause.entry(cause).or_default().push(address);
         }
 
-        let describe = |(cause, addresses): (&str, Vec<&str>)| format!("{}: {cause}", addresses.join(", "));
+        let describe =
+            |(cause, addresses): (&str, Vec<&str>)| format!("{}: {cause}", addresses.join(", "));
         let parts: Vec<String> = addresses_by_cause.into_iter().map(describe).collect();
         (!parts.is_empty()).then(|| parts.join("; "))
     }
@@ -176,7 +198,8 @@ impl Upstream {
         }
 
         // Nothing else is forwarded before the server has answered, so that passwords only go to ZooKeeper.
-        let request = read_frame(&mut first.as_slice().chain(&mut client), MAX_REQUEST_BYTES).await?;
+        let request =
+            read_frame(&mut first.as_slice().chain(&mut client), MAX_REQUEST_BYTES).await?;
         let (server, response) = match timeout(CONNECT_TIMEOUT, self.handshake(&request)).await {
             Ok(Ok(opened)) => opened,
             Ok(Err(failure)) => {
@@ -187,21 +210,29 @@ impl Upstream {
             Err(_) => return Ok(()),
         };
 
-        self.state.connect_failures.lock().remove(&self.server.to_string());
+        self.state
+            .connect_failures
+            .lock()
+            .remove(&self.server.to_string());
         *self.state.server.lock() = Some(self.server.clone());
         write_frame(&mut client, &response).await?;
         self.forward(client, server).await
     }
 
     fn record_failure(&self, failure: &ConnectFailure) {
-        self.state.connect_failures.lock().insert(self.server.to_string(), failure.to_string());
+        self.state
+            .connect_failures
+            .lock()
+            .insert(self.server.to_string(), failure.to_string());
     }
 
     async fn forward_word(&self, word: &[u8], mut client: TcpStream) -> io::Result<()> {
         let mut server = self.connect(|_| {}).await.map_err(io::Error::other)?;
         server.write_all(word).await?;
         server.flush().await?;
-        copy(&mut server.take(srvr::MAX_ANSWER_BYTES), &mut client).await.map(drop)
+        copy(&mut server.take(srvr::MAX_ANSWER_BYTES), &mut client)
+            .await
+            .map(drop)
     }
 
     async fn forward(&self, client: TcpStream, server: ServerStream) -> Result<(), RelayError> {
@@ -250,7 +281,11 @@ impl Upstream {
 
             // An event continues with an error code and its type.
             let mut event_start = [0; 8];
-            let event_start = if xid == EVENT_XID { &mut event_start[..] } else { &mut [] };
+            let event_start = if xid == EVENT_XID {
+                &mut event_start[..]
+            } else {
+                &mut []
+            };
             if xid == EVENT_XID {
                 if !(HEADER_BYTES + event_start.len()..=MAX_EVENT_BYTES).contains(&length) {
                     return Err(RelayError::InvalidReplyLength(announced));
@@ -266,7 +301,9 @@ impl Upstream {
                     self.state.backlog.reserve(length, last_zxid).await?;
                 }
             } else {
-                self.state.last_zxid.fetch_max(i64::from_be_bytes(zxid), Ordering::Relaxed);
+                self.state
+                    .last_zxid
+                    .fetch_max(i64::from_be_bytes(zxid), Ordering::Relaxed);
                 self.state.replies.fetch_add(1, Ordering::Relaxed);
             }
             client.write_all(&length_prefix).await?;
@@ -283,10 +320,16 @@ impl Upstream {
 }
 
 /// Reads a message that is preceded by its length. Fails with `InvalidData` if it is longer than `max_bytes`.
-async fn read_frame(stream: &mut (impl AsyncRead + Unpin), max_bytes: usize) -> io::Result<Vec<u8>> {
+async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    max_bytes: usize,
+) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await? as usize;
     if length > max_bytes {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too long"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the message is too long",
+        ));
     }
 
     let mut frame = vec![0; length];
@@ -345,7 +388,9 @@ impl EventBacklog {
                 released.await;
             }
         };
-        timeout(Self::TIMEOUT, reservation).await.map_err(|_| RelayError::TooManyEvents)
+        timeout(Self::TIMEOUT, reservation)
+            .await
+            .map_err(|_| RelayError::TooManyEvents)
     }
 
     /// Removes the oldest event. Returns the zxid of the last reply before it.
@@ -376,14 +421,24 @@ fn socket_owner(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<u3
         let mut fields = line.split_ascii_whitespace().skip(1);
         let found = fields.next() == Some(local.as_str()) && fields.next() == Some(remote.as_str());
         // The next fields are state, queues, timer, retransmissions and user.
-        if found { fields.nth(4)?.parse().ok() } else { None }
+        if found {
+            fields.nth(4)?.parse().ok()
+        } else {
+            None
+        }
     })
 }
 
 /// The table contains an IPv4 address as one number in the machine's byte order.
 fn format_for_table(address: SocketAddr) -> Option<String> {
-    let IpAddr::V4(ip) = address.ip() else { return None };
-    Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(ip.octets()), address.port()))
+    let IpAddr::V4(ip) = address.ip() else {
+        return None;
+    };
+    Some(format!(
+        "{:08X}:{:04X}",
+        u32::from_ne_bytes(ip.octets()),
+        address.port()
+    ))
 }
 
 #[cfg(test)]

@@ -156,7 +156,13 @@ pub enum CommitError {
 
 impl Write {
     fn needs_3_5(&self) -> bool {
-        matches!(self, Self::Create { mode: CreateMode::Container | CreateMode::Ttl(_), .. })
+        matches!(
+            self,
+            Self::Create {
+                mode: CreateMode::Container | CreateMode::Ttl(_),
+                ..
+            }
+        )
     }
 
     /// An upper bound of its size in a request.
@@ -164,9 +170,9 @@ impl Write {
         match self {
             Self::Check(path, _) | Self::Delete(path, _) => request_bytes(path, &[], &[]),
             Self::Data(path, _, data) => request_bytes(path, data, &[]),
-            Self::Create { path, data, acl, .. } => {
-                request_bytes(path, data, acl.as_deref().unwrap_or_default())
-            }
+            Self::Create {
+                path, data, acl, ..
+            } => request_bytes(path, data, acl.as_deref().unwrap_or_default()),
         }
     }
 }
@@ -181,7 +187,10 @@ impl SessionHandle {
     }
 
     /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for a few seconds.
-    pub async fn open_writable(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
+    pub async fn open_writable(
+        options: &ConnectOptions,
+        session_timeout: Duration,
+    ) -> Result<Self, Error> {
         Self::open_for(Purpose::Writing, options, session_timeout).await
     }
 
@@ -190,7 +199,9 @@ impl SessionHandle {
         options: &ConnectOptions,
         session_timeout: Duration,
     ) -> Result<Self, Error> {
-        let relay = Relay::start(options).await.map_err(|error| Error::Connect(error.to_string()))?;
+        let relay = Relay::start(options)
+            .await
+            .map_err(|error| Error::Connect(error.to_string()))?;
 
         let mut connector = zk::Client::connector()
             .with_session_timeout(session_timeout)
@@ -202,17 +213,23 @@ impl SessionHandle {
             Some(Credentials::Digest { user, password }) => {
                 connector.with_auth("digest", format!("{user}:{}", password.expose()).as_bytes())
             }
-            Some(Credentials::DigestMd5 { user, password }) => {
-                connector.with_sasl(zk::SaslOptions::digest_md5(user.clone(), password.expose().to_owned()))
-            }
+            Some(Credentials::DigestMd5 { user, password }) => connector.with_sasl(
+                zk::SaslOptions::digest_md5(user.clone(), password.expose().to_owned()),
+            ),
             // The relay logs in with Kerberos, because it knows the real name of each server.
             Some(Credentials::Kerberos(_)) | None => connector,
         };
 
         let chroot = options.connect.chroot();
-        let chroot = if chroot.is_root() { "" } else { chroot.as_str() };
+        let chroot = if chroot.is_root() {
+            ""
+        } else {
+            chroot.as_str()
+        };
         let servers: Vec<_> = relay.addresses.iter().map(ToString::to_string).collect();
-        let client = connector.connect(&format!("{}{chroot}", servers.join(","))).await;
+        let client = connector
+            .connect(&format!("{}{chroot}", servers.join(",")))
+            .await;
 
         let failures = relay.state.describe_failures();
         let client = client.map_err(|error| match Error::from(error) {
@@ -223,7 +240,10 @@ impl SessionHandle {
             error => error,
         })?;
         if let Some(error) = failures {
-            tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
+            tracing::warn!(
+                error,
+                "connected to ZooKeeper, but another of its servers cannot be used"
+            );
         }
 
         let first_state = client.state_watcher();
@@ -301,14 +321,26 @@ impl SessionHandle {
     pub async fn watch(&self) -> Result<Watch, Error> {
         let has_watch = &self.relay.state.has_recursive_watch;
         has_watch.store(true, Ordering::Relaxed);
-        let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await;
+        let watcher = with_timeout(
+            self.client
+                .watch("/", zk::AddWatchMode::PersistentRecursive),
+        )
+        .await;
         has_watch.store(watcher.is_ok(), Ordering::Relaxed);
-        Ok(Watch { watcher: watcher?, relay: self.relay.state.clone() })
+        Ok(Watch {
+            watcher: watcher?,
+            relay: self.relay.state.clone(),
+        })
     }
 
     /// Lists a directory and sets a child watch on it.
-    pub async fn watch_children(&self, path: &ZnodePath) -> Result<(Vec<String>, ChildWatch), Error> {
-        let (names, watcher) = self.request(|| self.client.list_and_watch_children(path.as_str())).await?;
+    pub async fn watch_children(
+        &self,
+        path: &ZnodePath,
+    ) -> Result<(Vec<String>, ChildWatch), Error> {
+        let (names, watcher) = self
+            .request(|| self.client.list_and_watch_children(path.as_str()))
+            .await?;
         Ok((names, ChildWatch(watcher)))
     }
 
@@ -328,15 +360,24 @@ impl SessionHandle {
             }
             reader.commit().await
         };
-        Ok(self.request(multi_read).await?.into_iter().map(to_read_result).collect())
+        Ok(self
+            .request(multi_read)
+            .await?
+            .into_iter()
+            .map(to_read_result)
+            .collect())
     }
 
     async fn read_one(&self, read: &Read) -> Result<ReadResult, Error> {
         let result = match read {
-            Read::Data(path) => self.data(path).await.map(|(data, stat)| ReadResult::Data(data, stat)),
-            Read::Stat(path) => {
-                self.stat(path).await.and_then(|stat| stat.map(ReadResult::Stat).ok_or(Error::NoNode))
-            }
+            Read::Data(path) => self
+                .data(path)
+                .await
+                .map(|(data, stat)| ReadResult::Data(data, stat)),
+            Read::Stat(path) => self
+                .stat(path)
+                .await
+                .and_then(|stat| stat.map(ReadResult::Stat).ok_or(Error::NoNode)),
             Read::Children(path) => self.children(path).await.map(ReadResult::Children),
         };
         match result {
@@ -347,7 +388,10 @@ impl SessionHandle {
 
     /// `None` if the znode does not exist. Since 3.8.4 and 3.9.2, it needs READ permission (ZOOKEEPER-2590).
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
-        Ok(self.request(|| self.client.check_stat(path.as_str())).await?.map(|stat| to_stat(&stat)))
+        Ok(self
+            .request(|| self.client.check_stat(path.as_str()))
+            .await?
+            .map(|stat| to_stat(&stat)))
     }
 
     /// Needs no permission.
@@ -370,7 +414,8 @@ impl SessionHandle {
     }
 
     pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
-        self.request(|| self.client.list_children(path.as_str())).await
+        self.request(|| self.client.list_children(path.as_str()))
+            .await
     }
 
     pub async fn acl(&self, path: &ZnodePath) -> Result<Vec<AclEntry>, Error> {
@@ -383,10 +428,19 @@ impl SessionHandle {
     }
 
     /// Replaces the ACL if it has this version, and returns the new stat.
-    pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
+    pub async fn set_acl(
+        &self,
+        path: &ZnodePath,
+        acl: &[AclEntry],
+        acl_version: i32,
+    ) -> Result<Stat, Error> {
         self.check_size(request_bytes(path, &[], acl))?;
         let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
-        Ok(to_stat(&self.request(|| self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
+        Ok(to_stat(
+            &self
+                .request(|| self.client.set_acl(path.as_str(), &acl, Some(acl_version)))
+                .await?,
+        ))
     }
 
     /// Waits until the server has caught up with the leader.
@@ -395,30 +449,46 @@ impl SessionHandle {
     }
 
     /// Replaces the data if it has this version, and returns the new stat.
-    pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
+    pub async fn set_data(
+        &self,
+        path: &ZnodePath,
+        data: &[u8],
+        version: i32,
+    ) -> Result<Stat, Error> {
         self.check_size(request_bytes(path, data, &[]))?;
-        Ok(to_stat(&self.request(|| self.client.set_data(path.as_str(), data, Some(version))).await?))
+        Ok(to_stat(
+            &self
+                .request(|| self.client.set_data(path.as_str(), data, Some(version)))
+                .await?,
+        ))
     }
 
     /// Creates a persistent znode with the ACL of the console's own znodes.
     pub async fn create(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
         let options = zk::CreateMode::Persistent.with_acls(self.console_acl());
-        self.request(|| self.client.create(path.as_str(), data, &options)).await.map(drop)
+        self.request(|| self.client.create(path.as_str(), data, &options))
+            .await
+            .map(drop)
     }
 
     pub async fn delete(&self, path: &ZnodePath, version: i32) -> Result<(), Error> {
-        self.request(|| self.client.delete(path.as_str(), Some(version))).await
+        self.request(|| self.client.delete(path.as_str(), Some(version)))
+            .await
     }
 
     /// Executes all writes or none. Returns the paths of the created znodes.
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
-        self.check_size(writes.iter().map(Write::request_bytes).sum()).map_err(CommitError::Failed)?;
+        self.check_size(writes.iter().map(Write::request_bytes).sum())
+            .map_err(CommitError::Failed)?;
 
         let transaction = || async {
             match self.multi_writer(writes)?.commit().await {
                 Ok(results) => Ok(Ok(results)),
                 Err(zk::MultiWriteError::OperationFailed { index, source }) => {
-                    Ok(Err(CommitError::Refused { index, source: source.into() }))
+                    Ok(Err(CommitError::Refused {
+                        index,
+                        source: source.into(),
+                    }))
                 }
                 Err(zk::MultiWriteError::RequestFailed { source }) => Err(source),
             }
@@ -426,9 +496,10 @@ impl SessionHandle {
         let results = self.request(transaction).await.map_err(|error| {
             match (error, writes.iter().position(Write::needs_3_5)) {
                 // 3.4 cannot decode the whole request.
-                (Error::Marshalling, Some(index)) => {
-                    CommitError::Refused { index, source: Error::Unsupported }
-                }
+                (Error::Marshalling, Some(index)) => CommitError::Refused {
+                    index,
+                    source: Error::Unsupported,
+                },
                 (error, _) => CommitError::Failed(error),
             }
         })??;
@@ -446,10 +517,18 @@ impl SessionHandle {
             match write {
                 Write::Check(path, version) => writer.add_check_version(path.as_str(), *version),
                 Write::Delete(path, version) => writer.add_delete(path.as_str(), Some(*version)),
-                Write::Data(path, version, data) => writer.add_set_data(path.as_str(), data, Some(*version)),
-                Write::Create { path, data, acl, mode } => {
-                    let acls: Option<Vec<zk::Acl>> =
-                        acl.as_ref().map(|entries| entries.iter().map(from_acl_entry).collect());
+                Write::Data(path, version, data) => {
+                    writer.add_set_data(path.as_str(), data, Some(*version))
+                }
+                Write::Create {
+                    path,
+                    data,
+                    acl,
+                    mode,
+                } => {
+                    let acls: Option<Vec<zk::Acl>> = acl
+                        .as_ref()
+                        .map(|entries| entries.iter().map(from_acl_entry).collect());
                     let acls = acls.as_deref().map_or(self.console_acl(), zk::Acls::new);
                     writer.add_create(path.as_str(), data, &create_options(*mode, acls))
                 }
@@ -460,7 +539,11 @@ impl SessionHandle {
 
     fn check_size(&self, bytes: usize) -> Result<(), Error> {
         let is_too_large = self.software.kind == ServerKind::Old && bytes > MAX_OLD_REQUEST_BYTES;
-        if is_too_large { Err(Error::TooLarge(bytes)) } else { Ok(()) }
+        if is_too_large {
+            Err(Error::TooLarge(bytes))
+        } else {
+            Ok(())
+        }
     }
 
     /// Sends a request. Retrying is safe for writes too, because the server drops a throttled request before it executes it.
@@ -481,7 +564,11 @@ impl SessionHandle {
 
     /// Without credentials, the console cannot be distinguished from other clients.
     fn console_acl(&self) -> zk::Acls<'static> {
-        if self.options.credentials.is_some() { zk::Acls::new(&CONSOLE_ACL) } else { zk::Acls::anyone_all() }
+        if self.options.credentials.is_some() {
+            zk::Acls::new(&CONSOLE_ACL)
+        } else {
+            zk::Acls::anyone_all()
+        }
     }
 }
 
@@ -507,7 +594,12 @@ impl Watch {
         match ZnodePath::parse(&event.path) {
             Ok(path) => {
                 let zxid = (event.zxid != zk::WatchedEvent::NO_ZXID).then_some(Zxid(event.zxid));
-                WatchEvent::Znode { kind, path, zxid, previous_zxid }
+                WatchEvent::Znode {
+                    kind,
+                    path,
+                    zxid,
+                    previous_zxid,
+                }
             }
             Err(_) => WatchEvent::InvalidPath(event.path),
         }
@@ -515,11 +607,16 @@ impl Watch {
 }
 
 async fn with_timeout<T>(request: impl Future<Output = Result<T, zk::Error>>) -> Result<T, Error> {
-    Ok(timeout(REQUEST_TIMEOUT, request).await.map_err(|_| Error::NoAnswer)??)
+    Ok(timeout(REQUEST_TIMEOUT, request)
+        .await
+        .map_err(|_| Error::NoAnswer)??)
 }
 
 fn request_bytes(path: &ZnodePath, data: &[u8], acl: &[AclEntry]) -> usize {
-    let acl_bytes: usize = acl.iter().map(|entry| entry.scheme.len() + entry.id.len() + 12).sum();
+    let acl_bytes: usize = acl
+        .iter()
+        .map(|entry| entry.scheme.len() + entry.id.len() + 12)
+        .sum();
     WRITE_OVERHEAD_BYTES + path.as_str().len() + data.len() + acl_bytes
 }
 
@@ -528,7 +625,9 @@ fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_>
         CreateMode::Persistent => zk::CreateMode::Persistent.with_acls(acls),
         CreateMode::Sequential => zk::CreateMode::PersistentSequential.with_acls(acls),
         CreateMode::Container => zk::CreateMode::Container.with_acls(acls),
-        CreateMode::Ttl(ms) => zk::CreateMode::Persistent.with_acls(acls).with_ttl(Duration::from_millis(ms)),
+        CreateMode::Ttl(ms) => zk::CreateMode::Persistent
+            .with_acls(acls)
+            .with_ttl(Duration::from_millis(ms)),
     }
 }
 
@@ -558,7 +657,9 @@ fn to_stat(stat: &zk::Stat) -> Stat {
 }
 
 fn to_acl_entry(acl: &zk::Acl) -> AclEntry {
-    let granted = PERMISSIONS.iter().filter(|(permission, _)| acl.permission().has(*permission));
+    let granted = PERMISSIONS
+        .iter()
+        .filter(|(permission, _)| acl.permission().has(*permission));
     AclEntry {
         scheme: acl.scheme().to_owned(),
         id: acl.id().to_owned(),
@@ -570,6 +671,8 @@ fn from_acl_entry(entry: &AclEntry) -> zk::Acl {
     let permission = PERMISSIONS
         .into_iter()
         .filter(|(_, bit)| entry.permissions & bit != 0)
-        .fold(zk::Permission::NONE, |sum, (permission, _)| sum | permission);
+        .fold(zk::Permission::NONE, |sum, (permission, _)| {
+            sum | permission
+        });
     zk::Acl::new(permission, zk::AuthId::new(&entry.scheme, &entry.id))
 }

@@ -32,7 +32,11 @@ pub enum ServerKind {
 }
 
 pub(super) async fn identify(server: &Server) -> ServerSoftware {
-    query(server, IDENTIFY_TIMEOUT).await.as_deref().and_then(parse_software).unwrap_or_default()
+    query(server, IDENTIFY_TIMEOUT)
+        .await
+        .as_deref()
+        .and_then(parse_software)
+        .unwrap_or_default()
 }
 
 /// The number of requests that this server has received, plus the number of transactions of the ensemble: `srvr` does not count
@@ -46,13 +50,21 @@ async fn query(server: &Server, limit: Duration) -> Option<String> {
         return None;
     }
     let mut answer = String::new();
-    let read = async { server.send_word("srvr", MAX_ANSWER_BYTES).await?.read_to_string(&mut answer).await };
+    let read = async {
+        server
+            .send_word("srvr", MAX_ANSWER_BYTES)
+            .await?
+            .read_to_string(&mut answer)
+            .await
+    };
     timeout(limit, read).await.ok()?.ok()?;
     Some(answer)
 }
 
 fn parse_software(answer: &str) -> Option<ServerSoftware> {
-    let (program, rest) = answer.lines().find_map(|line| line.split_once(" version: "))?;
+    let (program, rest) = answer
+        .lines()
+        .find_map(|line| line.split_once(" version: "))?;
     let version = rest.trim_start_matches('v').split(['-', ',', ' ']).next()?;
     let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
 
@@ -62,7 +74,10 @@ fn parse_software(answer: &str) -> Option<ServerSoftware> {
         "Zookeeper" => ServerKind::Current,
         _ => return None,
     };
-    Some(ServerSoftware { kind, version: Some(version.to_owned()) })
+    Some(ServerSoftware {
+        kind,
+        version: Some(version.to_owned()),
+    })
 }
 
 fn parse_requests(answer: &str) -> Option<i64> {
@@ -82,32 +97,65 @@ mod tests {
             ("zk-3.4.14/4lw-srvr.txt", "3.4.14", 28 + 0x9),
             ("zk-3.8.0/4lw-srvr.txt", "3.8.0", 7_436 + 0xa1f),
             ("zk-3.9.3/4lw-srvr.txt", "3.9.3", 228 + 0x43),
-            ("zk-3.8.0-ensemble/server1-follower-4lw-srvr.txt", "3.8.0", 14 + 0x1_0000_0008),
-            ("zk-3.8.0-ensemble/server3-leader-4lw-srvr.txt", "3.8.0", 11 + 0x1_0000_0008),
+            (
+                "zk-3.8.0-ensemble/server1-follower-4lw-srvr.txt",
+                "3.8.0",
+                14 + 0x1_0000_0008,
+            ),
+            (
+                "zk-3.8.0-ensemble/server3-leader-4lw-srvr.txt",
+                "3.8.0",
+                11 + 0x1_0000_0008,
+            ),
         ] {
             let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/server-answers");
             let answer = std::fs::read_to_string(format!("{folder}/{name}")).expect(name);
-            let kind = if version == "3.4.14" { ServerKind::Old } else { ServerKind::Current };
+            let kind = if version == "3.4.14" {
+                ServerKind::Old
+            } else {
+                ServerKind::Current
+            };
             assert_eq!(
                 parse_software(&answer),
-                Some(ServerSoftware { kind, version: Some(version.to_owned()) })
+                Some(ServerSoftware {
+                    kind,
+                    version: Some(version.to_owned())
+                })
             );
             assert_eq!(parse_requests(&answer), Some(requests), "{name}");
         }
         let refusal = "srvr is not executed because it is not in the whitelist.";
-        assert_eq!((parse_software(refusal), parse_requests(refusal)), (None, None));
+        assert_eq!(
+            (parse_software(refusal), parse_requests(refusal)),
+            (None, None)
+        );
     }
 
     #[test]
     fn kind_follows_from_program_and_version() {
         for (line, kind, version) in [
-            ("Zookeeper version: 3.5.9-83df9301, built on 01/06/2021 19:49 GMT", ServerKind::Old, "3.5.9"),
-            ("Zookeeper version: 3.10.0-SNAPSHOT", ServerKind::Current, "3.10.0"),
-            ("ClickHouse Keeper version: v24.8.4.13-stable-53195bc1", ServerKind::Keeper, "24.8.4.13"),
+            (
+                "Zookeeper version: 3.5.9-83df9301, built on 01/06/2021 19:49 GMT",
+                ServerKind::Old,
+                "3.5.9",
+            ),
+            (
+                "Zookeeper version: 3.10.0-SNAPSHOT",
+                ServerKind::Current,
+                "3.10.0",
+            ),
+            (
+                "ClickHouse Keeper version: v24.8.4.13-stable-53195bc1",
+                ServerKind::Keeper,
+                "24.8.4.13",
+            ),
         ] {
             assert_eq!(
                 parse_software(line),
-                Some(ServerSoftware { kind, version: Some(version.to_owned()) })
+                Some(ServerSoftware {
+                    kind,
+                    version: Some(version.to_owned())
+                })
             );
         }
     }

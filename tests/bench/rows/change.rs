@@ -12,10 +12,15 @@ use crate::table::Row;
 const MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) fn rows() -> Vec<Row> {
-    let kinds = [("queue", item_path as fn(u32) -> String, false), ("lock", contender_path, true)];
+    let kinds = [
+        ("queue", item_path as fn(u32) -> String, false),
+        ("lock", contender_path, true),
+    ];
     let row = |(what, member_path, ephemeral)| {
-        let (few, many) =
-            (time_per_change(100, member_path, ephemeral), time_per_change(100_000, member_path, ephemeral));
+        let (few, many) = (
+            time_per_change(100, member_path, ephemeral),
+            time_per_change(100_000, member_path, ephemeral),
+        );
         Row::new(
             format!("one change in a {what} of 100,000, against one of 100"),
             format!("{many:.1} µs"),
@@ -39,7 +44,10 @@ fn time_per_change(members: u32, member_path: fn(u32) -> String, ephemeral: bool
 }
 
 fn info(status: ClusterStatus) -> ClusterInfo {
-    ClusterInfo { status, ..ClusterInfo::default() }
+    ClusterInfo {
+        status,
+        ..ClusterInfo::default()
+    }
 }
 
 fn record(number: u32, owner: i64) -> Record {
@@ -49,11 +57,19 @@ fn record(number: u32, owner: i64) -> Record {
         ephemeral_owner: owner,
         ..Stat::default()
     };
-    Record { stat, data: Arc::from(&b"job"[..]), readable: true }
+    Record {
+        stat,
+        data: Arc::from(&b"job"[..]),
+        readable: true,
+    }
 }
 
 /// A revision with this many members, and a tree in which the first one is replaced.
-fn revision_and_next_tree(members: u32, member_path: fn(u32) -> String, ephemeral: bool) -> (Revision, Tree) {
+fn revision_and_next_tree(
+    members: u32,
+    member_path: fn(u32) -> String,
+    ephemeral: bool,
+) -> (Revision, Tree) {
     let path = |number| ZnodePath::parse(&member_path(number)).expect("a path");
     let mut tree = Tree::default();
     tree.put(&path(0).parent().expect("a parent"), Record::default());

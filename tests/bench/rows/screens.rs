@@ -23,16 +23,23 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
 }
 
 async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
-    let size = TreeSize { directories: 1, znodes_per_directory: znode_count() * 3 / 10, data_bytes: 0 };
+    let size = TreeSize {
+        directories: 1,
+        znodes_per_directory: znode_count() * 3 / 10,
+        data_bytes: 0,
+    };
     let seeded = SeededZooKeeper::start(size, 2_048).await?;
     let scanned = scan::measure(&seeded, Budget::Default, TIMEOUT).await;
     let browser = Browser::start().await;
     let (console, directory) = (&scanned.console, format!("{ROOT}/d0000"));
     let result =
-        browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10)).await;
+        browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10))
+            .await;
     browser.close().await;
-    let what =
-        format!("one directory of {} children in the browser", format_count(size.znodes_per_directory));
+    let what = format!(
+        "one directory of {} children in the browser",
+        format_count(size.znodes_per_directory)
+    );
     let frames = &result.scrolled;
     Ok(vec![
         Row::new(
@@ -43,7 +50,10 @@ async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
         ),
         Row::new(
             format!("{what}: scrolled, each frame"),
-            format!("p50 {:.1} ms, longest {:.0} ms", frames.median, frames.longest),
+            format!(
+                "p50 {:.1} ms, longest {:.0} ms",
+                frames.median, frames.longest
+            ),
             "60 frames a second (p50 under 17 ms)",
             frames.median < 17.0,
         ),
@@ -70,7 +80,9 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
     let browser = Browser::start().await;
     let connect = zookeeper.connect();
-    let busy = browser_speed::watch_busy_list(&connect, &console, &browser, 1_000, measurement_time()).await;
+    let busy =
+        browser_speed::watch_busy_list(&connect, &console, &browser, 1_000, measurement_time())
+            .await;
     browser.close().await;
     let growth = busy.heap.1 as f64 / busy.heap.0.max(1) as f64;
     Ok(vec![
@@ -81,7 +93,10 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
             size < 550_000,
         ),
         Row::new(
-            format!("list of {} locks after a cold load, {COLD_LOADS} times", format_count(count)),
+            format!(
+                "list of {} locks after a cold load, {COLD_LOADS} times",
+                format_count(count)
+            ),
             format!("p50 {cold:.0} ms, longest {longest:.0} ms"),
             "1.5 s",
             longest < 1_500.0,
@@ -102,7 +117,11 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
         ),
         Row::new(
             "the same: memory of the page at the end, and after a fifth of the time",
-            format!("{} and {}", format_mebibytes(busy.heap.1), format_mebibytes(busy.heap.0)),
+            format!(
+                "{} and {}",
+                format_mebibytes(busy.heap.1),
+                format_mebibytes(busy.heap.0)
+            ),
             "flat (at most 1.1)",
             growth <= 1.1,
         ),

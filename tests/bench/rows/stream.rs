@@ -20,14 +20,29 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
     let changes = (measurement_time().as_millis() / period.as_millis() / 2) as usize;
     let result = latency::measure(&zookeeper.connect(), &console, changes, period).await;
     let row = |percent: f64, margin: Duration| {
-        let (frame, watch) = (result.frame.percentile(percent), result.watch.percentile(percent));
-        let name =
-            format!("one change at 100 a second until its frame, p{percent}; reference: a plain watch");
+        let (frame, watch) = (
+            result.frame.percentile(percent),
+            result.watch.percentile(percent),
+        );
+        let name = format!(
+            "one change at 100 a second until its frame, p{percent}; reference: a plain watch"
+        );
         let target = format!("at most {} more", format_millis(margin));
-        Row::new(name, format_millis(frame), target, frame.saturating_sub(watch) <= margin)
-            .with_reference(format_millis(watch), Some(frame.as_secs_f64() / watch.as_secs_f64()))
+        Row::new(
+            name,
+            format_millis(frame),
+            target,
+            frame.saturating_sub(watch) <= margin,
+        )
+        .with_reference(
+            format_millis(watch),
+            Some(frame.as_secs_f64() / watch.as_secs_f64()),
+        )
     };
-    Ok(vec![row(50.0, Duration::from_millis(2)), row(99.0, Duration::from_millis(10))])
+    Ok(vec![
+        row(50.0, Duration::from_millis(2)),
+        row(99.0, Duration::from_millis(10)),
+    ])
 }
 
 /// The latency of the stream under load, with and without the recorder.
@@ -36,18 +51,29 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
     let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
     let connect = zookeeper.connect();
     let mut locks = many_browsers::ContendedLocks::create(&connect).await;
-    let load =
-        tokio::spawn(async move { locks.hand_over_locks(1_000, Duration::MAX, &Arc::default()).await });
+    let load = tokio::spawn(async move {
+        locks
+            .hand_over_locks(1_000, Duration::MAX, &Arc::default())
+            .await
+    });
     // Not a multiple of the interval of the load, so that the samples fall into all of its phases.
     let period = Duration::from_millis(23);
     let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
     let mut medians = [Vec::new(), Vec::new()];
     for _ in 0..RUNS {
         for (keep_days, medians) in [14, 0].into_iter().zip(&mut medians) {
-            let console =
-                Console::start_with_config(&connect, &format!("[history]\nkeep_days = {keep_days}")).await;
+            let console = Console::start_with_config(
+                &connect,
+                &format!("[history]\nkeep_days = {keep_days}"),
+            )
+            .await;
             console.wait_until_live(TIMEOUT).await;
-            medians.push(latency::measure(&connect, &console, changes, period).await.frame.percentile(50.0));
+            medians.push(
+                latency::measure(&connect, &console, changes, period)
+                    .await
+                    .frame
+                    .percentile(50.0),
+            );
         }
     }
     load.abort();
@@ -87,7 +113,10 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
             lag < Duration::from_millis(150),
         )
         .with_reference(
-            format!("{} a second without a console", format_count(without_console as usize)),
+            format!(
+                "{} a second without a console",
+                format_count(without_console as usize)
+            ),
             Some(result.per_second / without_console),
         ),
         Row::new(
@@ -107,14 +136,26 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
 pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
     let browsers = wait::env_count("ZOOSCOPE_BENCH_BROWSERS", 1_000) as usize;
-    let result =
-        many_browsers::measure(&zookeeper.connect(), &console, browsers, 1_000, measurement_time() / 2).await;
-    let what = format!("{} browsers on the list of locks, 1,000 changes a second", format_count(browsers));
+    let result = many_browsers::measure(
+        &zookeeper.connect(),
+        &console,
+        browsers,
+        1_000,
+        measurement_time() / 2,
+    )
+    .await;
+    let what = format!(
+        "{} browsers on the list of locks, 1,000 changes a second",
+        format_count(browsers)
+    );
     let bytes = result.bytes_per_browser.ok_or(super::NO_MEMORY_REPORT)?;
     Ok(vec![
         Row::new(
             format!("{what}: processor time"),
-            format!("{:.2} cores at {:.0} changes a second", result.cores, result.per_second),
+            format!(
+                "{:.2} cores at {:.0} changes a second",
+                result.cores, result.per_second
+            ),
             "under 1 core",
             result.cores < 1.0 && result.per_second >= 900.0,
         ),

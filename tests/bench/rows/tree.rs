@@ -11,7 +11,9 @@ use harness::scale::{Quantiles, caches, memory, rescan, scan, scan_impact};
 use harness::{Console, encode_query};
 use zooscope_protocol::search::SearchPage;
 
-use super::{WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
+use super::{
+    WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count,
+};
 use crate::table::Row;
 
 /// For a million znodes.
@@ -26,13 +28,21 @@ const BYTES_PER_ZNODE: usize = 64;
 /// Compares the first scan with the caches of kazoo and Curator, without the start of the process.
 pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
     let each = (znode_count() / 1_000).max(1);
-    let size = TreeSize { directories: 100, znodes_per_directory: each, data_bytes: BYTES_PER_ZNODE };
+    let size = TreeSize {
+        directories: 100,
+        znodes_per_directory: each,
+        data_bytes: BYTES_PER_ZNODE,
+    };
     let whole = SeededZooKeeper::start(size, 1_024).await?;
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
     let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
     drop(whole);
     let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
-    let size = TreeSize { directories, znodes_per_directory: each, data_bytes: BYTES_PER_ZNODE };
+    let size = TreeSize {
+        directories,
+        znodes_per_directory: each,
+        data_bytes: BYTES_PER_ZNODE,
+    };
     let part = SeededZooKeeper::start(size, 1_024).await?;
     let curator = caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?;
     rows.push(compare_with_cache(&part, "Curator's CuratorCache", curator, 40.0).await);
@@ -50,13 +60,23 @@ async fn compare_with_cache(
     let (mut took, mut started) = (Duration::MAX, Duration::MAX);
     for _ in 0..SCANS_PER_CACHE {
         let scanned = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await;
-        (took, started) = (took.min(scanned.scan_duration), started.min(scanned.since_start));
+        (took, started) = (
+            took.min(scanned.scan_duration),
+            started.min(scanned.since_start),
+        );
     }
     let ratio = cache.took.as_secs_f64() / took.as_secs_f64();
     let count = leaves + directories + 1;
     Row::new(
-        format!("first scan of {} znodes, against {name}", format_count(leaves)),
-        format!("{} ({} from the start of the process)", format_seconds(took), format_seconds(started)),
+        format!(
+            "first scan of {} znodes, against {name}",
+            format_count(leaves)
+        ),
+        format!(
+            "{} ({} from the start of the process)",
+            format_seconds(took),
+            format_seconds(started)
+        ),
         format!("{min_speedup} times faster"),
         ratio >= min_speedup && cache.znodes == count,
     )
@@ -90,7 +110,11 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
                 "one directory of {} children, mirrored; reference: plain multi-reads",
                 format_count(size.znodes_per_directory)
             ),
-            format!("{}{}", format_seconds(scanned.since_start), if complete { "" } else { ", incomplete" }),
+            format!(
+                "{}{}",
+                format_seconds(scanned.since_start),
+                if complete { "" } else { ", incomplete" }
+            ),
             "mirrored",
             complete,
         )
@@ -102,24 +126,40 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
 }
 
 pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
-    let size = TreeSize { directories: 100, znodes_per_directory: 1_000, data_bytes: BYTES_PER_ZNODE };
+    let size = TreeSize {
+        directories: 100,
+        znodes_per_directory: 1_000,
+        data_bytes: BYTES_PER_ZNODE,
+    };
     let seeded = SeededZooKeeper::start(size, 1_024).await?;
     let mut times = [Vec::new(), Vec::new()];
     for _ in 0..9 {
         times[0].push(walk_in_own_process(&seeded)?);
         let start = Instant::now();
-        let (code, output) = run_command(&["locks", "--zookeeper", &seeded.zookeeper.connect()]).await;
+        let (code, output) =
+            run_command(&["locks", "--zookeeper", &seeded.zookeeper.connect()]).await;
         times[1].push(start.elapsed());
         assert_eq!(code, Some(0), "{output}");
     }
     let [walked, took] = times.map(|times| Quantiles::of(times).percentile(50.0));
-    let name = "`zooscope locks` on 100,000 znodes, start to exit, p50; reference: plain multi-reads";
-    let row = Row::new(name, format_seconds(took), "under 0.5 s", took < Duration::from_millis(500));
-    Ok(vec![row.with_reference(format_seconds(walked), Some(took.as_secs_f64() / walked.as_secs_f64()))])
+    let name =
+        "`zooscope locks` on 100,000 znodes, start to exit, p50; reference: plain multi-reads";
+    let row = Row::new(
+        name,
+        format_seconds(took),
+        "under 0.5 s",
+        took < Duration::from_millis(500),
+    );
+    Ok(vec![row.with_reference(
+        format_seconds(walked),
+        Some(took.as_secs_f64() / walked.as_secs_f64()),
+    )])
 }
 
 /// The rows that share one large tree.
-pub(super) async fn large_tree(is_selected: impl Fn(&str) -> bool) -> Result<Vec<Row>, Box<dyn Error>> {
+pub(super) async fn large_tree(
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<Vec<Row>, Box<dyn Error>> {
     let directories = (znode_count() / 1_000).clamp(20, 1_000);
     let size = TreeSize {
         directories,
@@ -133,14 +173,22 @@ pub(super) async fn large_tree(is_selected: impl Fn(&str) -> bool) -> Result<Vec
         let (mut took, mut unlimited, mut walked) = (Duration::MAX, Duration::MAX, Duration::MAX);
         for _ in 0..SCANS {
             walked = walked.min(walk_in_own_process(&seeded)?);
-            took = took.min(scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await.since_start);
-            unlimited =
-                unlimited.min(scan::measure(&seeded, Budget::Unlimited, SCAN_TIMEOUT).await.since_start);
+            took = took.min(
+                scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT)
+                    .await
+                    .since_start,
+            );
+            unlimited = unlimited.min(
+                scan::measure(&seeded, Budget::Unlimited, SCAN_TIMEOUT)
+                    .await
+                    .since_start,
+            );
         }
         let what = format!("first scan of {count} znodes until live");
-        for (name, reference, max_ratio) in
-            [("plain multi-reads", walked, 2.0), ("an unlimited rate", unlimited, 1.5)]
-        {
+        for (name, reference, max_ratio) in [
+            ("plain multi-reads", walked, 2.0),
+            ("an unlimited rate", unlimited, 1.5),
+        ] {
             rows.push(duration_row(
                 format!("{what}; against {name}"),
                 took,
@@ -151,22 +199,38 @@ pub(super) async fn large_tree(is_selected: impl Fn(&str) -> bool) -> Result<Vec
         }
     }
     if is_selected("rescan") {
-        rows.push(rescan_row(&rescan::measure(&seeded, SCAN_TIMEOUT).await, &count));
+        rows.push(rescan_row(
+            &rescan::measure(&seeded, SCAN_TIMEOUT).await,
+            &count,
+        ));
     }
     if is_selected("search") {
         rows.extend(search_rows(&seeded, &count).await);
     }
     if is_selected("impact") {
-        let scan_impact::ScanImpact { without_console: baseline, during_scan: during, scan_duration: scan } =
-            scan_impact::measure(&seeded, measurement_time() / 2).await;
-        for (name, during, baseline) in
-            [("reads", during.reads, baseline.reads), ("writes", during.writes, baseline.writes)]
-        {
-            let scanned = format!("during scans of {count} znodes ({} each)", format_seconds(scan));
+        let scan_impact::ScanImpact {
+            without_console: baseline,
+            during_scan: during,
+            scan_duration: scan,
+        } = scan_impact::measure(&seeded, measurement_time() / 2).await;
+        for (name, during, baseline) in [
+            ("reads", during.reads, baseline.reads),
+            ("writes", during.writes, baseline.writes),
+        ] {
+            let scanned = format!(
+                "during scans of {count} znodes ({} each)",
+                format_seconds(scan)
+            );
             let what = |percentile| format!("another client's {name}, {percentile}, {scanned}");
-            let [median, slow] =
-                [50.0, 99.0].map(|percent| (during.percentile(percent), baseline.percentile(percent)));
-            rows.push(duration_row(what("p50"), median.0, median.1, 1.2, format_millis));
+            let [median, slow] = [50.0, 99.0]
+                .map(|percent| (during.percentile(percent), baseline.percentile(percent)));
+            rows.push(duration_row(
+                what("p50"),
+                median.0,
+                median.1,
+                1.2,
+                format_millis,
+            ));
             let is_short = slow.0 < Duration::from_millis(5);
             rows.push(
                 Row::new(what("p99"), format_millis(slow.0), "under 5 ms", is_short)
@@ -189,8 +253,13 @@ fn duration_row(
     text: fn(Duration) -> String,
 ) -> Row {
     let ratio = measured.as_secs_f64() / reference.as_secs_f64();
-    Row::new(what, text(measured), format!("at most {max_ratio}"), ratio <= max_ratio)
-        .with_reference(text(reference), Some(ratio))
+    Row::new(
+        what,
+        text(measured),
+        format!("at most {max_ratio}"),
+        ratio <= max_ratio,
+    )
+    .with_reference(text(reference), Some(ratio))
 }
 
 fn rescan_row(rescanned: &rescan::RescanResult, count: &str) -> Row {
@@ -219,11 +288,19 @@ fn rescan_row(rescanned: &rescan::RescanResult, count: &str) -> Row {
         "exactly the differences",
         exact && frames && unchanged,
     )
-    .with_reference(format!("{} differ: 10 znodes and 6 parents", rescan::EXPECTED_DIFFERENCES), None)
+    .with_reference(
+        format!(
+            "{} differ: 10 znodes and 6 parents",
+            rescan::EXPECTED_DIFFERENCES
+        ),
+        None,
+    )
 }
 
 async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
-    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
+    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT)
+        .await
+        .console;
     let (mut missing, mut frequent, mut complete) = (Duration::MAX, Duration::MAX, true);
     for _ in 0..SCANS {
         let (took, searched) = time_search(&console, "timeout").await;
@@ -234,7 +311,11 @@ async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
     [
         Row::new(
             format!("search of {count} znodes for a word that does not occur"),
-            format!("{}{}", format_seconds(missing), if complete { "" } else { ", incomplete" }),
+            format!(
+                "{}{}",
+                format_seconds(missing),
+                if complete { "" } else { ", incomplete" }
+            ),
             "under 1 s",
             complete && missing < Duration::from_secs(1),
         ),
@@ -264,12 +345,19 @@ async fn time_search(console: &Console, query: &str) -> (Duration, u64) {
 
 async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, Box<dyn Error>> {
     let size = seeded.size;
-    let empty_zookeeper = harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
+    let empty_zookeeper =
+        harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
     let empty = harness::Console::start(&empty_zookeeper.connect()).await;
     empty.wait_until_live(SCAN_TIMEOUT).await;
-    let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10).await.ok_or(super::NO_MEMORY_REPORT)?;
-    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
-    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10).await.ok_or(super::NO_MEMORY_REPORT)?;
+    let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10)
+        .await
+        .ok_or(super::NO_MEMORY_REPORT)?;
+    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT)
+        .await
+        .console;
+    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10)
+        .await
+        .ok_or(super::NO_MEMORY_REPORT)?;
     let each = full as f64 / size.leaf_count() as f64;
     let left = size.znodes_per_directory / 100;
     seeded.delete_all_but(left).await;
@@ -277,19 +365,31 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     harness::eventually("the tree has become smaller", SCAN_TIMEOUT, async || {
         let znodes = console.cluster_info().await.info.znodes;
         // ZooKeeper's own znodes are included.
-        if (remaining..remaining + 20).contains(&znodes) { Ok(()) } else { Err(znodes) }
+        if (remaining..remaining + 20).contains(&znodes) {
+            Ok(())
+        } else {
+            Err(znodes)
+        }
     })
     .await;
-    let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5).await.ok_or(super::NO_MEMORY_REPORT)?;
+    let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5)
+        .await
+        .ok_or(super::NO_MEMORY_REPORT)?;
     let freed = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
     Ok(vec![
         Row::new(
             format!("memory for {count} znodes with {BYTES_PER_ZNODE} bytes of data each"),
-            format!("{each:.0} bytes for each znode ({})", format_mebibytes(full)),
+            format!(
+                "{each:.0} bytes for each znode ({})",
+                format_mebibytes(full)
+            ),
             "at most 400",
             each <= 400.0,
         )
-        .with_reference(format!("{} for an empty tree", format_mebibytes(base)), None),
+        .with_reference(
+            format!("{} for an empty tree", format_mebibytes(base)),
+            None,
+        ),
         Row::new(
             "memory after 99 % of them are deleted",
             format!("{} ({:.0} % freed)", format_mebibytes(after), freed * 100.0),
@@ -308,7 +408,10 @@ fn walk_in_own_process(seeded: &SeededZooKeeper) -> Result<Duration, Box<dyn Err
     let text = String::from_utf8(output.stdout)?;
     let mut words = text.split_whitespace();
     let took: f64 = words.next().ok_or("the process printed nothing")?.parse()?;
-    let znodes: usize = words.next().ok_or("the process printed only one number")?.parse()?;
+    let znodes: usize = words
+        .next()
+        .ok_or("the process printed only one number")?
+        .parse()?;
     let expected = seeded.size.leaf_count() + seeded.size.directories + 1;
     if znodes != expected {
         return Err(format!("the process read {znodes} of {expected} znodes").into());

@@ -27,7 +27,8 @@ impl Browser {
     /// Must be called before the page is opened.
     pub async fn record_csp_violations(&self) {
         let source = json!({"source": RECORD_CSP_VIOLATIONS});
-        self.devtools("Page.addScriptToEvaluateOnNewDocument", source).await;
+        self.devtools("Page.addScriptToEvaluateOnNewDocument", source)
+            .await;
     }
 
     /// Violations of the content security policy on the current page.
@@ -41,21 +42,33 @@ impl Browser {
         let events = lines.iter().filter_map(|line| {
             let message: Value = serde_json::from_str(&line.message).ok()?;
             let event = message["message"].clone();
-            event["method"].as_str()?.starts_with("Network.").then_some(event)
+            event["method"]
+                .as_str()?
+                .starts_with("Network.")
+                .then_some(event)
         });
         events.collect()
     }
 
     /// Everything that the page has stored and can read.
     pub async fn stored_data(&self) -> String {
-        let stored = self.async_script(READ_STORAGE).await.as_str().unwrap_or_default().to_owned();
+        let stored = self
+            .async_script(READ_STORAGE)
+            .await
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
         assert!(stored.starts_with('{'), "cannot read the storage: {stored}");
         stored
     }
 
     /// Sends a command of the Chrome DevTools Protocol.
     pub(super) async fn devtools(&self, command: &str, parameters: Value) -> Value {
-        self.post("goog/cdp/execute", &json!({"cmd": command, "params": parameters})).await
+        self.post(
+            "goog/cdp/execute",
+            &json!({"cmd": command, "params": parameters}),
+        )
+        .await
     }
 
     /// New lines of a log: `browser` is the console, `performance` has network events.
@@ -64,8 +77,15 @@ impl Browser {
     }
 
     async fn post(&self, command: &str, body: &Value) -> Value {
-        let url = self.driver.url(&format!("/session/{}/{command}", self.session));
-        let response = HTTP.post(url).json(body).send().await.expect("chromedriver responds");
+        let url = self
+            .driver
+            .url(&format!("/session/{}/{command}", self.session));
+        let response = HTTP
+            .post(url)
+            .json(body)
+            .send()
+            .await
+            .expect("chromedriver responds");
         let status = response.status();
         let mut reply: Value = response.json().await.expect("JSON");
         assert!(status.is_success(), "chromedriver refused {body}: {reply}");

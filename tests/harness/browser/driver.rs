@@ -28,27 +28,54 @@ impl Driver {
         let chromedriver = find_program("ZOOSCOPE_CHROMEDRIVER", &["chromedriver"], hint)?;
         let chromium = find_program(
             "ZOOSCOPE_CHROMIUM",
-            &["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"],
+            &[
+                "chromium",
+                "chromium-browser",
+                "google-chrome",
+                "google-chrome-stable",
+            ],
             hint,
         )?;
-        let directory = tempfile::Builder::new().prefix("zooscope-browser-").tempdir().expect("a directory");
+        let directory = tempfile::Builder::new()
+            .prefix("zooscope-browser-")
+            .tempdir()
+            .expect("a directory");
         let log_path = directory.path().join("chromedriver.log");
         let log = File::create(&log_path).expect("a log file");
         let mut command = Command::new(chromedriver);
-        command.arg("--port=0").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
+        command
+            .arg("--port=0")
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(log);
         // Chromium writes to its home directory.
-        command.env("HOME", directory.path()).env("TMPDIR", directory.path());
+        command
+            .env("HOME", directory.path())
+            .env("TMPDIR", directory.path());
         // It picks a free IPv6 port, and exits if another test uses the same IPv4 port.
         for _ in 0..3 {
-            let mut child = Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");
+            let mut child =
+                Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");
             let port = wait_for_output(&mut child, START_TIMEOUT, |line| {
-                line.rsplit_once("successfully on port ")?.1.trim_end_matches('.').parse().ok()
+                line.rsplit_once("successfully on port ")?
+                    .1
+                    .trim_end_matches('.')
+                    .parse()
+                    .ok()
             });
             if let Some(port) = port.await {
-                return Ok(Self { _child: child, port, chromium, directory });
+                return Ok(Self {
+                    _child: child,
+                    port,
+                    chromium,
+                    directory,
+                });
             }
         }
-        panic!("chromedriver did not start: {:?}", std::fs::read_to_string(log_path));
+        panic!(
+            "chromedriver did not start: {:?}",
+            std::fs::read_to_string(log_path)
+        );
     }
 
     pub(super) fn profile_directory(&self) -> PathBuf {

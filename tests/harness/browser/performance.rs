@@ -55,21 +55,29 @@ impl Browser {
         );
         self.script(&script).await;
         tokio::time::sleep(span).await;
-        self.wait_for_script("return window.timing.done", json!(true)).await;
+        self.wait_for_script("return window.timing.done", json!(true))
+            .await;
         let mut durations: Vec<f64> = self.script_as("return window.timing.durations").await;
         durations.sort_by(f64::total_cmp);
         Frames {
             long_tasks: self.script_as("return window.timing.long").await,
             count: durations.len(),
-            median: durations.get(durations.len() / 2).copied().unwrap_or_default(),
+            median: durations
+                .get(durations.len() / 2)
+                .copied()
+                .unwrap_or_default(),
             longest: durations.last().copied().unwrap_or_default(),
-            over_50_ms: durations.iter().filter(|durations| **durations > 50.0).count(),
+            over_50_ms: durations
+                .iter()
+                .filter(|durations| **durations > 50.0)
+                .count(),
         }
     }
 
     /// JavaScript objects and WebAssembly memory in bytes, after a garbage collection.
     pub async fn heap_bytes(&self) -> u64 {
-        self.devtools("HeapProfiler.collectGarbage", json!({})).await;
+        self.devtools("HeapProfiler.collectGarbage", json!({}))
+            .await;
         let used = self.devtools("Runtime.getHeapUsage", json!({})).await;
         // WebAssembly memory is backing storage.
         let bytes = |key: &str| used[key].as_f64().unwrap_or_default() as u64;
@@ -78,7 +86,11 @@ impl Browser {
 
     /// Milliseconds from a JavaScript statement until an expression is true.
     pub async fn time_until(&self, statement: &str, expression: &str) -> f64 {
-        self.time_from_start(&format!("const start = performance.now(); {statement}"), expression).await
+        self.time_from_start(
+            &format!("const start = performance.now(); {statement}"),
+            expression,
+        )
+        .await
     }
 
     /// Milliseconds from the start of the navigation until an expression is true.
@@ -88,8 +100,12 @@ impl Browser {
 
     /// `setup` defines the variable `start`.
     async fn time_from_start(&self, setup: &str, expression: &str) -> f64 {
-        let poll = format!("({expression}) ? done(performance.now() - start) : requestAnimationFrame(poll)");
-        let millis = self.async_script(&format!("{setup}; const poll = () => {poll}; poll();")).await;
+        let poll = format!(
+            "({expression}) ? done(performance.now() - start) : requestAnimationFrame(poll)"
+        );
+        let millis = self
+            .async_script(&format!("{setup}; const poll = () => {poll}; poll();"))
+            .await;
         millis.as_f64().expect("a number of milliseconds")
     }
 }
@@ -99,7 +115,9 @@ impl Stopwatch<'_> {
     pub async fn time_since(&self, start: i64, value: &str) -> Duration {
         let script = format!("return window.shownAt.get({value:?}) ?? null");
         let expectation = format!("the page shows {value}");
-        let shown = self.0.wait_for(&expectation, async || self.0.script(&script).await.as_i64().ok_or(()));
+        let shown = self.0.wait_for(&expectation, async || {
+            self.0.script(&script).await.as_i64().ok_or(())
+        });
         Duration::from_millis(u64::try_from(shown.await - start).unwrap_or(0))
     }
 }

@@ -27,13 +27,20 @@ fn axe_core() -> String {
 
 impl Browser {
     /// Repeats a check until it succeeds, and returns its result.
-    pub async fn wait_for<T, R: Debug>(&self, what: &str, mut check: impl AsyncFnMut() -> Result<T, R>) -> T {
+    pub async fn wait_for<T, R: Debug>(
+        &self,
+        what: &str,
+        mut check: impl AsyncFnMut() -> Result<T, R>,
+    ) -> T {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             match check().await {
                 Ok(value) => return value,
                 Err(value) if Instant::now() > deadline => {
-                    self.fail(&format!("timed out waiting until {what}; last value: {value:?}")).await;
+                    self.fail(&format!(
+                        "timed out waiting until {what}; last value: {value:?}"
+                    ))
+                    .await;
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
@@ -48,13 +55,18 @@ impl Browser {
     ) {
         self.wait_for(&format!("{what} is {expected:?}"), async || {
             let actual = read().await;
-            if actual == expected { Ok(()) } else { Err(actual) }
+            if actual == expected {
+                Ok(())
+            } else {
+                Err(actual)
+            }
         })
         .await;
     }
 
     pub async fn wait_for_script(&self, script: &str, expected: Value) {
-        self.wait_for_value(script, expected, async || self.script(script).await).await;
+        self.wait_for_value(script, expected, async || self.script(script).await)
+            .await;
     }
 
     /// Waits until the first match contains `part`, and returns its whole text.
@@ -64,14 +76,21 @@ impl Browser {
 
     pub async fn wait_for_texts(&self, selector: &str, parts: &[&str]) -> String {
         let contains_all = |text: &str| parts.iter().all(|part| text.contains(part));
-        self.wait_until_text(selector, &format!("{parts:?}"), contains_all).await
+        self.wait_until_text(selector, &format!("{parts:?}"), contains_all)
+            .await
     }
 
     pub async fn wait_for_exact_text(&self, selector: &str, expected: &str) {
-        self.wait_for_value(selector, expected, async || self.text(selector).await).await;
+        self.wait_for_value(selector, expected, async || self.text(selector).await)
+            .await;
     }
 
-    pub async fn wait_until_text(&self, selector: &str, what: &str, check: impl Fn(&str) -> bool) -> String {
+    pub async fn wait_until_text(
+        &self,
+        selector: &str,
+        what: &str,
+        check: impl Fn(&str) -> bool,
+    ) -> String {
         self.wait_for(&format!("{selector} shows {what}"), async || {
             let text = self.text(selector).await;
             if check(&text) { Ok(text) } else { Err(text) }
@@ -87,7 +106,12 @@ impl Browser {
 
     pub async fn wait_for_attribute(&self, selector: &str, name: &str, expected: &str) {
         let read = async || self.attribute(selector, name).await;
-        self.wait_for_value(&format!("{name} of {selector}"), Some(expected.to_owned()), read).await;
+        self.wait_for_value(
+            &format!("{name} of {selector}"),
+            Some(expected.to_owned()),
+            read,
+        )
+        .await;
     }
 
     /// The attribute of every match, in the order of the page.
@@ -100,12 +124,14 @@ impl Browser {
 
     pub async fn wait_for_attributes(&self, selector: &str, name: &str, expected: &[&str]) {
         let read = async || self.attributes(selector, name).await;
-        self.wait_for_value(&format!("{name} of {selector}"), expected, read).await;
+        self.wait_for_value(&format!("{name} of {selector}"), expected, read)
+            .await;
     }
 
     pub async fn wait_for_count(&self, selector: &str, expected: usize) {
         let read = async || self.count(selector).await;
-        self.wait_for_value(&format!("the number of {selector}"), expected, read).await;
+        self.wait_for_value(&format!("the number of {selector}"), expected, read)
+            .await;
     }
 
     pub async fn wait_until_gone(&self, selector: &str) {
@@ -122,7 +148,8 @@ impl Browser {
     pub async fn wait_until_enabled(&self, selector: &str, expected: bool) {
         self.find(selector).await;
         let read = async || self.is_enabled(selector).await;
-        self.wait_for_value(&format!("`enabled` of {selector}"), expected, read).await;
+        self.wait_for_value(&format!("`enabled` of {selector}"), expected, read)
+            .await;
     }
 
     /// The problems that axe-core finds, one line for each element.
@@ -134,13 +161,20 @@ impl Browser {
     }
 
     pub async fn reload(&self) {
-        self.client.refresh().await.expect("the page is loaded again");
+        self.client
+            .refresh()
+            .await
+            .expect("the page is loaded again");
     }
 
     /// The path and query of the current URL.
     pub async fn location(&self) -> String {
-        let location: String = self.script_as("return location.pathname + location.search").await;
+        let location: String = self
+            .script_as("return location.pathname + location.search")
+            .await;
         let relative = location.strip_prefix(crate::reverse_proxy::base_path());
-        relative.expect("the page stays below the base path").to_owned()
+        relative
+            .expect("the page stays below the base path")
+            .to_owned()
     }
 }

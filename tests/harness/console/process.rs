@@ -27,9 +27,13 @@ exec setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all --boundi
 pub(super) fn sandbox_command(folder: &Path) -> Command {
     const NOBODY: u32 = 65_534;
     assert!(is_root(), "the sandbox needs root for its namespace");
-    std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY)).expect("root can change the owner");
+    std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY))
+        .expect("root can change the owner");
     let mut command = crate::command("unshare");
-    command.args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(folder).arg(binary());
+    command
+        .args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"])
+        .arg(folder)
+        .arg(binary());
     command
 }
 
@@ -40,18 +44,28 @@ pub(super) async fn spawn(
     listen: &str,
     directory: &Path,
 ) -> (Child, String) {
-    let log = File::options().create(true).append(true).open(directory.join("console.log"));
+    let log = File::options()
+        .create(true)
+        .append(true)
+        .open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
-    command.arg("--data-dir").arg(directory.join("data")).current_dir(directory);
+    command
+        .arg("--data-dir")
+        .arg(directory.join("data"))
+        .current_dir(directory);
     if !base_path().is_empty() {
         command.env("ZOOSCOPE__BASE_PATH", base_path());
     }
     // Enables failpoints; see `failpoint.rs` of the server.
     command.env("ZOOSCOPE_FAILPOINTS", directory);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.expect("a log file"));
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(log.expect("a log file"));
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
     let url = wait_for_output(&mut child, START_TIMEOUT, |line| {
-        line.strip_prefix("listening on ").map(|url| url.trim().to_owned())
+        line.strip_prefix("listening on ")
+            .map(|url| url.trim().to_owned())
     });
     let Some(url) = url.await else {
         let log = std::fs::read_to_string(directory.join("console.log")).unwrap_or_default();
@@ -66,7 +80,10 @@ pub async fn run_command(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 /// Like [`run_command`], with environment variables.
-pub async fn run_command_with_env(arguments: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String) {
+pub async fn run_command_with_env(
+    arguments: &[&str],
+    variables: &[(&str, &str)],
+) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let output = tokio::process::Command::from(crate::command(binary()))
         .args(arguments)
@@ -80,7 +97,10 @@ pub async fn run_command_with_env(arguments: &[&str], variables: &[(&str, &str)]
         .expect("the console exits")
         .expect("the console starts");
     let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
+    (
+        output.status.code(),
+        String::from_utf8_lossy(&text).into_owned(),
+    )
 }
 
 /// Runs `zooscope COMMAND --config FILE` with this configuration.
@@ -96,8 +116,13 @@ pub fn binary() -> PathBuf {
         return PathBuf::from(path);
     }
     let test = std::env::current_exe().expect("the path of the test");
-    let binary = test.parent().and_then(|deps| deps.parent()).map(|profile| profile.join("zooscope"));
+    let binary = test
+        .parent()
+        .and_then(|deps| deps.parent())
+        .map(|profile| profile.join("zooscope"));
     binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
-        panic!("the console is not built: `cargo build --package zooscope` first, or run `make test`")
+        panic!(
+            "the console is not built: `cargo build --package zooscope` first, or run `make test`"
+        )
     })
 }

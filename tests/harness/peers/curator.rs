@@ -14,19 +14,31 @@ pub(super) const INSTALL_HINT: &str = "Debian: `apt install libcurator-recipes-j
 
 pub(super) fn peer_command() -> Result<Command, MissingRequirement> {
     let mut class_path = library_path()?;
-    let classes = compile_classes(&find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?, &class_path)
-        .map_err(|error| MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT))?;
+    let classes = compile_classes(
+        &find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?,
+        &class_path,
+    )
+    .map_err(|error| {
+        MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT)
+    })?;
     class_path.push(":");
     class_path.push(classes);
     let mut command = java_command(&class_path)?;
-    command.args(["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
+    command.args([
+        "-Xmx192m",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        "-XX:-UsePerfData",
+    ]);
     command.arg("CuratorPeer");
     Ok(command)
 }
 
 pub(crate) fn java_command(class_path: &OsString) -> Result<Command, MissingRequirement> {
     let mut command = Command::new(find_java_tool("java", "ZOOSCOPE_PEERS_JAVA")?);
-    command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]).arg(class_path);
+    command
+        .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"])
+        .arg(class_path);
     Ok(command)
 }
 
@@ -43,7 +55,10 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     let mut sources = fs::read_dir(package_file("peers/curator"))?
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<io::Result<Vec<_>>>()?;
-    sources.retain(|path| path.extension().is_some_and(|extension| extension == "java"));
+    sources.retain(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "java")
+    });
     sources.sort();
     let mut hasher = DefaultHasher::new();
     (javac, libraries).hash(&mut hasher);
@@ -51,12 +66,17 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
         fs::read(source)?.hash(&mut hasher);
     }
     let test = std::env::current_exe()?;
-    let profile = test.parent().and_then(Path::parent).ok_or(io::ErrorKind::NotFound)?;
+    let profile = test
+        .parent()
+        .and_then(Path::parent)
+        .ok_or(io::ErrorKind::NotFound)?;
     let classes = profile.join(format!("curator-peer-{:016x}", hasher.finish()));
     if classes.is_dir() {
         return Ok(classes);
     }
-    let temporary = tempfile::Builder::new().prefix("curator-peer-").tempdir_in(profile)?;
+    let temporary = tempfile::Builder::new()
+        .prefix("curator-peer-")
+        .tempdir_in(profile)?;
     let output = Command::new(javac)
         .args(["-nowarn", "-d"])
         .arg(temporary.path())
@@ -65,7 +85,9 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
         .args(&sources)
         .output()?;
     if !output.status.success() {
-        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
+        return Err(io::Error::other(
+            String::from_utf8_lossy(&output.stderr).into_owned(),
+        ));
     }
     // Another test may have been faster.
     match fs::rename(temporary.path(), &classes) {
@@ -75,7 +97,8 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
 }
 
 pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
-    if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_CLASSPATH").filter(|path| !path.is_empty()) {
+    if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_CLASSPATH").filter(|path| !path.is_empty())
+    {
         return Ok(path);
     }
     let jars = [
@@ -92,7 +115,10 @@ pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
     ];
     let jars = jars.map(|jar| PathBuf::from(format!("/usr/share/java/{jar}.jar")));
     if let Some(missing) = jars.iter().find(|jar| !jar.is_file()) {
-        return Err(MissingRequirement::new(missing.display().to_string(), INSTALL_HINT));
+        return Err(MissingRequirement::new(
+            missing.display().to_string(),
+            INSTALL_HINT,
+        ));
     }
     Ok(std::env::join_paths(jars).expect("paths without a colon"))
 }

@@ -48,21 +48,30 @@ pub async fn open_large_directory(
     let list = "(() => { let at = document.querySelector('[data-testid=tree-row]'); \
                 while (at && at.scrollHeight <= at.clientHeight + 1) at = at.parentElement; return at; })()";
     browser.script(&format!("window.list = {list}")).await;
-    let scrolled = browser.measure_frames(span, &format!("window.list.scrollTop += {SCROLL_STEP}")).await;
+    let scrolled = browser
+        .measure_frames(span, &format!("window.list.scrollTop += {SCROLL_STEP}"))
+        .await;
     DirectoryTiming { opened, scrolled }
 }
 
 pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Client {
     let client = seeded_zookeeper::client(connect).await;
-    client.mkdir(LOCKS_ROOT, &PERSISTENT).await.expect("a directory");
+    client
+        .mkdir(LOCKS_ROOT, &PERSISTENT)
+        .await
+        .expect("a directory");
     let numbers: Vec<usize> = (0..count).collect();
     for numbers in numbers.chunks(250) {
         let mut writer = client.new_multi_writer();
         for number in numbers {
             let lock = format!("{LOCKS_ROOT}/lock-{number:05}");
-            writer.add_create(&lock, b"", &PERSISTENT).expect("a valid path");
+            writer
+                .add_create(&lock, b"", &PERSISTENT)
+                .expect("a valid path");
             let contender = format!("{lock}/{}", kazoo_contender(*number));
-            writer.add_create(&contender, b"a worker", &EPHEMERAL).expect("a valid path");
+            writer
+                .add_create(&contender, b"a worker", &EPHEMERAL)
+                .expect("a valid path");
         }
         writer.commit().await.expect("locks are created");
     }
@@ -71,7 +80,9 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
 
 /// In milliseconds.
 pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) -> f64 {
-    browser.open(&console.url(&format!("/c/{CLUSTER}/locks"))).await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/locks")))
+        .await;
     let listed = format!(
         "document.querySelectorAll('[data-testid=lock-row]').length >= 10 && \
          (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{count}'"
@@ -101,7 +112,9 @@ pub async fn watch_busy_list(
     let early = span / 5;
     let handing_over = async {
         let start = std::time::Instant::now();
-        let changes = locks.hand_over_locks(rate, span + Duration::from_secs(2), &committed).await;
+        let changes = locks
+            .hand_over_locks(rate, span + Duration::from_secs(2), &committed)
+            .await;
         changes as f64 / start.elapsed().as_secs_f64()
     };
     let measuring = async {
@@ -111,31 +124,53 @@ pub async fn watch_busy_list(
         (frames, (before, browser.heap_bytes().await))
     };
     let (per_second, (frames, heap)) = tokio::join!(handing_over, measuring);
-    BusyListResult { per_second, frames, heap }
+    BusyListResult {
+        per_second,
+        frames,
+        heap,
+    }
 }
 
 async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
-    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
-    browser.wait_for_attribute("[data-testid=connection-state]", "data-state", "live").await;
+    browser
+        .open(&console.url(&format!("/c/{CLUSTER}/{screen}")))
+        .await;
+    browser
+        .wait_for_attribute("[data-testid=connection-state]", "data-state", "live")
+        .await;
 }
 
 /// Compressed with brotli, without fonts and images.
 pub async fn site_size(console: &Console) -> u64 {
     let compressed_size = async |path: &str| {
-        let reply =
-            HTTP.get(console.url(path)).header("accept-encoding", "br").send().await.expect("a response");
+        let reply = HTTP
+            .get(console.url(path))
+            .header("accept-encoding", "br")
+            .send()
+            .await
+            .expect("a response");
         reply.bytes().await.expect("a body").len() as u64
     };
     let get_text = async |path: &str| {
-        let reply = HTTP.get(console.url(path)).send().await.expect("a response");
+        let reply = HTTP
+            .get(console.url(path))
+            .send()
+            .await
+            .expect("a response");
         reply.text().await.expect("a body")
     };
     let mut size = compressed_size("/").await;
     let mut unparsed = vec![get_text("/").await];
     let mut counted = std::collections::BTreeSet::new();
     while let Some(text) = unparsed.pop() {
-        for path in text.split(['"', '\'', '(', ')', '`']).filter(|part| part.starts_with("/assets/")) {
-            if path.ends_with(".woff2") || path.ends_with(".svg") || !counted.insert(path.to_owned()) {
+        for path in text
+            .split(['"', '\'', '(', ')', '`'])
+            .filter(|part| part.starts_with("/assets/"))
+        {
+            if path.ends_with(".woff2")
+                || path.ends_with(".svg")
+                || !counted.insert(path.to_owned())
+            {
                 continue;
             }
             size += compressed_size(path).await;

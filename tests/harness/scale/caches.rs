@@ -19,13 +19,21 @@ pub struct CacheTiming {
 /// (CURATOR-690).
 pub const CURATOR_MAX_ZNODES: usize = 60_000;
 
-pub async fn time_curator_cache(connect: &str, root: &str) -> Result<CacheTiming, MissingRequirement> {
+pub async fn time_curator_cache(
+    connect: &str,
+    root: &str,
+) -> Result<CacheTiming, MissingRequirement> {
     let mut command = peers::curator::java_command(&peers::curator::library_path()?)?;
-    command.arg(package_file("peers/caches/CacheClock.java")).args([connect, root]);
+    command
+        .arg(package_file("peers/caches/CacheClock.java"))
+        .args([connect, root]);
     Ok(run_cache(command).await)
 }
 
-pub async fn time_kazoo_cache(connect: &str, root: &str) -> Result<CacheTiming, MissingRequirement> {
+pub async fn time_kazoo_cache(
+    connect: &str,
+    root: &str,
+) -> Result<CacheTiming, MissingRequirement> {
     let mut command = peers::python_command("peers/caches/cache_clock.py")?;
     command.args([connect, root]);
     Ok(run_cache(command).await)
@@ -33,12 +41,21 @@ pub async fn time_kazoo_cache(connect: &str, root: &str) -> Result<CacheTiming, 
 
 /// The program prints milliseconds and the number of znodes.
 async fn run_cache(mut command: Command) -> CacheTiming {
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit());
     let mut child = Child::spawn(&mut command).expect("the peer starts");
     let output = child.process().stdout.take().expect("a pipe");
     let text = tokio::task::spawn_blocking(move || std::io::read_to_string(output));
     let text = text.await.expect("the output is read").expect("a result");
-    let (took, znodes) = text.trim().split_once(' ').expect("milliseconds and a count");
+    let (took, znodes) = text
+        .trim()
+        .split_once(' ')
+        .expect("milliseconds and a count");
     let took = Duration::from_secs_f64(took.parse::<f64>().expect("a number") / 1_000.0);
-    CacheTiming { took, znodes: znodes.parse().expect("a count") }
+    CacheTiming {
+        took,
+        znodes: znodes.parse().expect("a count"),
+    }
 }

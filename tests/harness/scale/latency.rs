@@ -22,28 +22,45 @@ pub struct Latency {
 }
 
 /// Adds and removes one waiter at a time.
-pub async fn measure(connect: &str, console: &Console, changes: usize, period: Duration) -> Latency {
+pub async fn measure(
+    connect: &str,
+    console: &Console,
+    changes: usize,
+    period: Duration,
+) -> Latency {
     let writer = seeded_zookeeper::client(connect).await;
-    writer.mkdir(LOCK, &PERSISTENT).await.expect("the directory is created");
+    writer
+        .mkdir(LOCK, &PERSISTENT)
+        .await
+        .expect("the directory is created");
     create_contender(&writer, 0).await;
     let mut stream = StreamClient::open(console).await;
-    let view = View::Lock { path: ZnodePath::parse(LOCK).expect("a path") };
+    let view = View::Lock {
+        path: ZnodePath::parse(LOCK).expect("a path"),
+    };
     let id = stream.subscribe(view).await;
     let has_members = |content: &Content, members: usize| match content {
         Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == members,
         _ => false,
     };
-    stream.wait_for(id, "the lock is shown", |content| has_members(content, 1)).await;
+    stream
+        .wait_for(id, "the lock is shown", |content| has_members(content, 1))
+        .await;
 
     // There is only one change at a time.
     let (event_sender, mut events) = mpsc::channel(16);
     let listener = seeded_zookeeper::client(connect).await;
-    let mut watcher = listener.watch(LOCK, AddWatchMode::PersistentRecursive).await.expect("a watch");
+    let mut watcher = listener
+        .watch(LOCK, AddWatchMode::PersistentRecursive)
+        .await
+        .expect("a watch");
     let watch_task = tokio::spawn(async move {
         loop {
             let event = watcher.changed().await;
-            if matches!(event.event_type, EventType::NodeCreated | EventType::NodeDeleted)
-                && event_sender.send(Instant::now()).await.is_err()
+            if matches!(
+                event.event_type,
+                EventType::NodeCreated | EventType::NodeDeleted
+            ) && event_sender.send(Instant::now()).await.is_err()
             {
                 return;
             }
@@ -74,18 +91,31 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, period: D
         let sent = Instant::now();
         match change % 2 {
             0 => create_contender(&writer, 1 + change / 2).await,
-            _ => writer.delete(&contender_path(1 + change / 2), None).await.expect("the waiter is deleted"),
+            _ => writer
+                .delete(&contender_path(1 + change / 2), None)
+                .await
+                .expect("the waiter is deleted"),
         }
         let limit = Duration::from_secs(5);
-        let event = tokio::time::timeout(limit, events.recv()).await.expect("an event in time");
+        let event = tokio::time::timeout(limit, events.recv())
+            .await
+            .expect("an event in time");
         watch.push(event.expect("an event").duration_since(sent));
-        let shown = tokio::time::timeout(limit, frames.recv()).await.expect("a frame in time");
+        let shown = tokio::time::timeout(limit, frames.recv())
+            .await
+            .expect("a frame in time");
         frame.push(shown.expect("a frame").duration_since(sent));
     }
     watch_task.abort();
     stream_task.abort();
-    writer.delete(&contender_path(0), None).await.expect("the holder is deleted");
-    Latency { frame: Quantiles::of(frame), watch: Quantiles::of(watch) }
+    writer
+        .delete(&contender_path(0), None)
+        .await
+        .expect("the holder is deleted");
+    Latency {
+        frame: Quantiles::of(frame),
+        watch: Quantiles::of(watch),
+    }
 }
 
 fn contender_path(number: usize) -> String {
@@ -93,5 +123,8 @@ fn contender_path(number: usize) -> String {
 }
 
 async fn create_contender(client: &Client, number: usize) {
-    client.create(&contender_path(number), b"", &EPHEMERAL).await.expect("a contender is created");
+    client
+        .create(&contender_path(number), b"", &EPHEMERAL)
+        .await
+        .expect("a contender is created");
 }

@@ -105,8 +105,10 @@ pub async fn measure(
         let committed = committed.clone();
         let runtime = tokio::runtime::Handle::current();
         std::thread::spawn(move || {
-            let thread_runtime =
-                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            let thread_runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("a runtime");
             // The sessions belong to the outer runtime.
             let _entered = runtime.enter();
             let changes = thread_runtime.block_on(locks.hand_over_locks(rate, span, &committed));
@@ -114,7 +116,9 @@ pub async fn measure(
         })
     };
     let start = (Instant::now(), console.cpu_time());
-    let changed = tokio::task::spawn_blocking(move || changing.join()).await.expect("a thread");
+    let changed = tokio::task::spawn_blocking(move || changing.join())
+        .await
+        .expect("a thread");
     let (locks, changes) = changed.expect("the locks change hands");
     let (ended, took) = (Instant::now(), start.0.elapsed().as_secs_f64());
     let cores = match (start.1, console.cpu_time()) {
@@ -184,16 +188,24 @@ async fn collect_frames(
             _ => drop(stream.decode(&message).await),
         }
     }
-    let key: Vec<usize> = received_frames.iter().map(|frame| frame.as_ptr().addr()).collect();
+    let key: Vec<usize> = received_frames
+        .iter()
+        .map(|frame| frame.as_ptr().addr())
+        .collect();
     if let Some(shown) = cache.lock().shown.get(&key) {
         return (shown.clone(), last);
     }
     let mut replica = Replica::default();
     let (id, _) = replica.subscribe(CLUSTER, view(), None);
     for frame in received_frames {
-        let frame: ServerFrame = Codec::Postcard.decode(&Message::Binary(frame.to_vec())).expect("a frame");
+        let frame: ServerFrame = Codec::Postcard
+            .decode(&Message::Binary(frame.to_vec()))
+            .expect("a frame");
         let received = replica.receive(frame);
-        assert!(matches!(received, FrameOutcome::Changed(_)), "no frame is missing: {received:?}");
+        assert!(
+            matches!(received, FrameOutcome::Changed(_)),
+            "no frame is missing: {received:?}"
+        );
     }
     let shown = match replica.content(id) {
         Some(Content::Locks(list)) => holders(list),
@@ -207,12 +219,20 @@ async fn collect_frames(
 pub type CommitTimes = Arc<Mutex<HashMap<String, Instant>>>;
 
 fn view() -> View {
-    View::Locks { query: ROOT.to_owned(), sort: LockSort::Path, limit: 1_000 }
+    View::Locks {
+        query: ROOT.to_owned(),
+        sort: LockSort::Path,
+        limit: 1_000,
+    }
 }
 
 fn holders(list: &zooscope_protocol::view::LockList) -> Holders {
-    let held = list.rows.iter().filter_map(|lock| Some((lock.path.to_string(), lock.holders.first()?)));
-    held.map(|(path, holder)| (path, holder.path.name().to_owned())).collect()
+    let held = list
+        .rows
+        .iter()
+        .filter_map(|lock| Some((lock.path.to_string(), lock.holders.first()?)));
+    held.map(|(path, holder)| (path, holder.path.name().to_owned()))
+        .collect()
 }
 
 #[derive(Debug)]
@@ -228,9 +248,16 @@ impl ContendedLocks {
         for _ in 0..SESSIONS {
             clients.push(seeded_zookeeper::client(connect).await);
         }
-        let mut locks = Self { clients, queues: vec![Default::default(); LOCKS], next: 0 };
+        let mut locks = Self {
+            clients,
+            queues: vec![Default::default(); LOCKS],
+            next: 0,
+        };
         for lock in 0..LOCKS {
-            locks.clients[0].mkdir(&lock_path(lock), &PERSISTENT).await.expect("a lock is created");
+            locks.clients[0]
+                .mkdir(&lock_path(lock), &PERSISTENT)
+                .await
+                .expect("a lock is created");
             for _ in 0..CONTENDERS_PER_LOCK {
                 locks.create_contender(lock).await;
             }
@@ -248,11 +275,19 @@ impl ContendedLocks {
     async fn create_contender(&mut self, lock: usize) {
         let (session, name) = self.enqueue_contender(lock);
         let path = format!("{}/{name}", lock_path(lock));
-        self.clients[session].create(&path, b"", &EPHEMERAL).await.expect("a contender is created");
+        self.clients[session]
+            .create(&path, b"", &EPHEMERAL)
+            .await
+            .expect("a contender is created");
     }
 
     /// Replaces holders at the given rate, and returns the number of changes.
-    pub async fn hand_over_locks(&mut self, rate: usize, span: Duration, committed: &CommitTimes) -> usize {
+    pub async fn hand_over_locks(
+        &mut self,
+        rate: usize,
+        span: Duration,
+        committed: &CommitTimes,
+    ) -> usize {
         let start = Instant::now();
         let mut ticks = interval(CHANGE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
@@ -270,15 +305,21 @@ impl ContendedLocks {
                 changing.push((owner, old, session, new, holder));
             }
             let clients = &self.clients;
-            let changing = changing.into_iter().map(|(owner, old, session, new, holder)| async move {
-                let create = clients[session].create(&new, b"", &EPHEMERAL);
-                let delete = async {
-                    clients[owner].delete(&old, None).await.expect("a holder is deleted");
-                    committed.lock().insert(holder, Instant::now());
-                };
-                let (created, ()) = tokio::join!(create, delete);
-                created.expect("a contender is created");
-            });
+            let changing =
+                changing
+                    .into_iter()
+                    .map(|(owner, old, session, new, holder)| async move {
+                        let create = clients[session].create(&new, b"", &EPHEMERAL);
+                        let delete = async {
+                            clients[owner]
+                                .delete(&old, None)
+                                .await
+                                .expect("a holder is deleted");
+                            committed.lock().insert(holder, Instant::now());
+                        };
+                        let (created, ()) = tokio::join!(create, delete);
+                        created.expect("a contender is created");
+                    });
             futures::future::join_all(changing).await;
             changes += locks_per_tick * 2;
         }
@@ -290,7 +331,10 @@ impl ContendedLocks {
         let mut holders = Holders::new();
         for lock in 0..LOCKS {
             let directory = lock_path(lock);
-            let names = self.clients[0].list_children(&directory).await.expect("a listing");
+            let names = self.clients[0]
+                .list_children(&directory)
+                .await
+                .expect("a listing");
             let first = names.into_iter().min().expect("a holder");
             holders.insert(directory, first);
         }

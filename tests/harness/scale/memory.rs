@@ -25,13 +25,17 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
 }
 
 pub async fn wait_for_znodes(console: &Console, znodes: u64, limit: Duration) {
-    crate::eventually(&format!("the mirror has {znodes} znodes"), limit, async || {
-        let info = console.cluster_info().await.info;
-        if info.znodes == znodes && info.status.allows_actions() {
-            Ok(())
-        } else {
-            Err((info.status, info.znodes))
-        }
-    })
+    crate::eventually(
+        &format!("the mirror has {znodes} znodes"),
+        limit,
+        async || {
+            let info = console.cluster_info().await.info;
+            if info.znodes == znodes && info.status.allows_actions() {
+                Ok(())
+            } else {
+                Err((info.status, info.znodes))
+            }
+        },
+    )
     .await;
 }

@@ -52,7 +52,9 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
                 (batch, results)
             });
         }
-        let Some((batch, results)) = in_flight.next().await else { break };
+        let Some((batch, results)) = in_flight.next().await else {
+            break;
+        };
         for (read, result) in batch.into_iter().zip(results) {
             match (read, result) {
                 (PendingRead::Data(path), MultiReadResult::Data { stat, .. }) => {
@@ -63,7 +65,11 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
                 }
                 (PendingRead::Children(path), MultiReadResult::Children { children }) => {
                     let path = path.trim_end_matches('/');
-                    pending.extend(children.iter().map(|name| PendingRead::Data(format!("{path}/{name}"))));
+                    pending.extend(
+                        children
+                            .iter()
+                            .map(|name| PendingRead::Data(format!("{path}/{name}"))),
+                    );
                 }
                 (_, other) => panic!("unexpected result: {other:?}"),
             }

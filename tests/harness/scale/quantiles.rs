@@ -19,7 +19,10 @@ impl Quantiles {
     /// Zero if there are no samples.
     pub fn percentile(&self, percent: f64) -> Duration {
         let rank = (percent / 100.0 * self.0.len() as f64).ceil();
-        self.0.get((rank as usize).saturating_sub(1)).copied().unwrap_or_default()
+        self.0
+            .get((rank as usize).saturating_sub(1))
+            .copied()
+            .unwrap_or_default()
     }
 }
 

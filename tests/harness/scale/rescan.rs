@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::{ChildRange, ClusterStatus, Content, EventKind, SubscriptionId, View, ZnodePath};
+use zooscope_protocol::{
+    ChildRange, ClusterStatus, Content, EventKind, SubscriptionId, View, ZnodePath,
+};
 
 use super::memory;
 use super::seeded_zookeeper::{self, Budget, SeededZooKeeper, TreeSize};
@@ -45,19 +47,32 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     proxy.cut();
     crate::eventually("the mirror is stale", Duration::from_secs(30), async || {
         let status = console.cluster_info().await.info.status;
-        if status == ClusterStatus::Stale { Ok(()) } else { Err(status) }
+        if status == ClusterStatus::Stale {
+            Ok(())
+        } else {
+            Err(status)
+        }
     })
     .await;
     let [changed, created, deleted] = CHANGES;
     for directory in 0..changed {
-        client.set_data(&TreeSize::leaf(directory, 0), b"changed", None).await.expect("a write");
+        client
+            .set_data(&TreeSize::leaf(directory, 0), b"changed", None)
+            .await
+            .expect("a write");
     }
     for directory in changed..changed + created {
         let path = format!("{}/more", TreeSize::directory(directory));
-        client.create(&path, b"", &PERSISTENT).await.expect("a creation");
+        client
+            .create(&path, b"", &PERSISTENT)
+            .await
+            .expect("a creation");
     }
     for directory in changed + created..changed + created + deleted {
-        client.delete(&TreeSize::leaf(directory, 0), None).await.expect("a deletion");
+        client
+            .delete(&TreeSize::leaf(directory, 0), None)
+            .await
+            .expect("a deletion");
     }
     proxy.heal();
     let start = Instant::now();
@@ -65,19 +80,39 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let live = start.elapsed();
 
     let mut frames = vec![0; views.len()];
-    while let Ok(received) = timeout(Duration::from_secs(2), next_changed_screen(&mut stream, &views)).await {
+    while let Ok(received) = timeout(
+        Duration::from_secs(2),
+        next_changed_screen(&mut stream, &views),
+    )
+    .await
+    {
         frames[received] += 1;
     }
-    memory::wait_for_znodes(&console, znodes + created as u64 - deleted as u64, Duration::from_secs(1)).await;
+    memory::wait_for_znodes(
+        &console,
+        znodes + created as u64 - deleted as u64,
+        Duration::from_secs(1),
+    )
+    .await;
     let unchanged = frames.split_off(changed + created + deleted);
-    let page: JournalPage = console.get_json(&format!("/clusters/{CLUSTER}/events?limit=1000")).await;
-    let gap = page.events.iter().rev().find(|event| event.kind == EventKind::Gap);
+    let page: JournalPage = console
+        .get_json(&format!("/clusters/{CLUSTER}/events?limit=1000"))
+        .await;
+    let gap = page
+        .events
+        .iter()
+        .rev()
+        .find(|event| event.kind == EventKind::Gap);
     let reported = gap.and_then(|gap| number_before(gap.note.as_deref()?, " znodes differ"));
     for (directory, id) in views.iter().enumerate().take(changed + created + deleted) {
-        let Some(Content::Children(list)) = stream.content(*id) else { panic!("a directory is shown") };
+        let Some(Content::Children(list)) = stream.content(*id) else {
+            panic!("a directory is shown")
+        };
         let correct = match directory {
             _ if directory < changed => list.rows.iter().any(|row| row.data_length == 7),
-            _ if directory < changed + created => list.total as usize == seeded.size.znodes_per_directory + 1,
+            _ if directory < changed + created => {
+                list.total as usize == seeded.size.znodes_per_directory + 1
+            }
             _ => list.total as usize == seeded.size.znodes_per_directory - 1,
         };
         assert!(correct, "directory {directory} shows its change");

@@ -66,10 +66,15 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
     let (samples, scan) = tokio::join!(measure_requests(&client, &stop, &phase), rounds);
     let latency = |phase| {
         let quantiles = |write| {
-            let matching = samples.iter().filter(|sample| (sample.phase, sample.write) == (phase, write));
+            let matching = samples
+                .iter()
+                .filter(|sample| (sample.phase, sample.write) == (phase, write));
             Quantiles::of(matching.map(|sample| sample.took).collect())
         };
-        Latency { reads: quantiles(false), writes: quantiles(true) }
+        Latency {
+            reads: quantiles(false),
+            writes: quantiles(true),
+        }
     };
     ScanImpact {
         without_console: latency(Phase::WithoutConsole),
@@ -85,7 +90,11 @@ struct Sample {
 }
 
 /// Ignores requests that span two phases.
-async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &Cell<Phase>) -> Vec<Sample> {
+async fn measure_requests(
+    client: &Client,
+    stop: &CancellationToken,
+    phase: &Cell<Phase>,
+) -> Vec<Sample> {
     let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut samples, mut write) = (Vec::new(), false);
@@ -94,13 +103,20 @@ async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &Cel
         let before = phase.get();
         let sent = Instant::now();
         if write {
-            client.set_data(ZNODE, &[b'x'; 64], None).await.expect("a write");
+            client
+                .set_data(ZNODE, &[b'x'; 64], None)
+                .await
+                .expect("a write");
         } else {
             client.get_data(ZNODE).await.expect("a read");
         }
         let took = sent.elapsed();
         if phase.get() == before {
-            samples.push(Sample { phase: before, write, took });
+            samples.push(Sample {
+                phase: before,
+                write,
+                took,
+            });
         }
     }
     samples

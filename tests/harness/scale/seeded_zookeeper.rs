@@ -56,14 +56,20 @@ impl TreeSize {
 
 /// Uses Java's default compiler and garbage collector, like a production server.
 pub fn server_options(heap_mib: u32) -> Options {
-    let java = ["-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"];
+    let java = [
+        "-XX:-UseSerialGC",
+        "-XX:+UseG1GC",
+        "-XX:TieredStopAtLevel=4",
+    ];
     Options {
         heap_mib,
         // Sessions of up to one minute, so that they survive on a busy machine.
         tick_ms: 3_000,
         java: java.map(str::to_owned).to_vec(),
         // Avoid snapshots during a measurement.
-        extra: ["snapCount=100000000", "preAllocSize=65536"].map(str::to_owned).to_vec(),
+        extra: ["snapCount=100000000", "preAllocSize=65536"]
+            .map(str::to_owned)
+            .to_vec(),
         ..crate::zookeeper::options()
     }
 }
@@ -79,7 +85,9 @@ impl SeededZooKeeper {
             create(&client, batch, b"").await;
         }
         let data = vec![b'x'; size.data_bytes];
-        seeded.in_batches(0, async |client, paths| create(client, &paths, &data).await).await;
+        seeded
+            .in_batches(0, async |client, paths| create(client, &paths, &data).await)
+            .await;
         Ok(seeded)
     }
 
@@ -87,7 +95,9 @@ impl SeededZooKeeper {
     pub async fn delete_all_but(&self, kept: usize) {
         self.in_batches(kept, async |client, paths| {
             let mut writer = client.new_multi_writer();
-            paths.iter().for_each(|path| writer.add_delete(path, None).expect("a valid path"));
+            paths
+                .iter()
+                .for_each(|path| writer.add_delete(path, None).expect("a valid path"));
             writer.commit().await.expect("a batch of znodes is deleted");
         })
         .await;
@@ -109,7 +119,8 @@ impl SeededZooKeeper {
             clients.push(self.client().await);
         }
         let leaves = (0..self.size.directories).flat_map(|directory| {
-            (skipped..self.size.znodes_per_directory).map(move |number| TreeSize::leaf(directory, number))
+            (skipped..self.size.znodes_per_directory)
+                .map(move |number| TreeSize::leaf(directory, number))
         });
         let (clients, write) = (&clients, &write);
         stream::iter(leaves)
@@ -125,7 +136,10 @@ impl SeededZooKeeper {
 /// Uses a long session timeout.
 pub async fn client(connect: &str) -> Client {
     let connector = Client::connector().with_session_timeout(Duration::from_secs(60));
-    connector.connect(connect).await.expect("a client connects to the measured ZooKeeper")
+    connector
+        .connect(connect)
+        .await
+        .expect("a client connects to the measured ZooKeeper")
 }
 
 /// An empty ZooKeeper with a console whose mirror is live.
@@ -141,16 +155,22 @@ pub async fn console(connect: &str, budget: Budget) -> Console {
     let budget = match budget {
         Budget::Default => String::new(),
         Budget::Low => "requests_per_second = 10\nkib_per_second = 100\n".to_owned(),
-        Budget::Unlimited => format!("requests_per_second = {0}\nkib_per_second = {0}\n", u32::MAX),
+        Budget::Unlimited => format!(
+            "requests_per_second = {0}\nkib_per_second = {0}\n",
+            u32::MAX
+        ),
     };
-    let cluster = format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n");
+    let cluster =
+        format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n");
     Console::start_configured(&format!("{cluster}{budget}")).await
 }
 
 async fn create(client: &Client, paths: &[String], data: &[u8]) {
     let mut writer = client.new_multi_writer();
     for path in paths {
-        writer.add_create(path, data, &PERSISTENT).expect("a valid path");
+        writer
+            .add_create(path, data, &PERSISTENT)
+            .expect("a valid path");
     }
     writer.commit().await.expect("a batch of znodes is created");
 }

@@ -38,7 +38,10 @@ pub struct WriteRate {
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteRate {
     let probe = seeded_zookeeper::client(connect).await;
     zookeeper::put(&probe, PROBE, b"").await;
-    probe.mkdir(ROOT, &PERSISTENT).await.expect("the directory is created");
+    probe
+        .mkdir(ROOT, &PERSISTENT)
+        .await
+        .expect("the directory is created");
     let writers = connect_writers(connect).await;
     // Read at the end. Large enough for hours.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
@@ -49,7 +52,10 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         loop {
             stream.next().await;
             if let Some(Content::Node(Some(node))) = stream.content(id)
-                && update_sender.send((node.stat.version, Instant::now())).await.is_err()
+                && update_sender
+                    .send((node.stat.version, Instant::now()))
+                    .await
+                    .is_err()
             {
                 return;
             }
@@ -58,7 +64,10 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
 
     let (stop, done) = (CancellationToken::new(), AtomicU64::new(0));
     let writing = join_all(
-        writers.iter().enumerate().map(|(number, client)| write_until_stopped(client, number, &stop, &done)),
+        writers
+            .iter()
+            .enumerate()
+            .map(|(number, client)| write_until_stopped(client, number, &stop, &done)),
     );
     let probing = async {
         let mut writes = Vec::new();
@@ -91,7 +100,10 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
     let mut shown: Vec<(i32, Instant)> = Vec::new();
     while shown.last().is_none_or(|(version, _)| *version < last) {
         let next = tokio::time::timeout(Duration::from_secs(60), updates.recv()).await;
-        shown.push(next.expect("the last write is shown").expect("the stream is open"));
+        shown.push(
+            next.expect("the last write is shown")
+                .expect("the stream is open"),
+        );
     }
     stream_task.abort();
     // All created znodes are deleted again.
@@ -100,28 +112,49 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         Some(node) if usize::try_from(node.stat.num_children) == Ok(znodes - 1) => Ok(()),
         other => Err(other),
     };
-    crate::eventually("the mirror is complete", Duration::from_secs(60), is_complete).await;
+    crate::eventually(
+        "the mirror is complete",
+        Duration::from_secs(60),
+        is_complete,
+    )
+    .await;
     let caught_up_after = ended.elapsed();
     let lag = writes.iter().filter_map(|(version, written)| {
         let first = shown.partition_point(|(shown, _)| shown < version);
-        shown.get(first).map(|(_, at)| at.saturating_duration_since(*written))
+        shown
+            .get(first)
+            .map(|(_, at)| at.saturating_duration_since(*written))
     });
     let memory = memory.map(|(early, late)| (early * 1_024, late * 1_024));
-    WriteRate { per_second, lag: Quantiles::of(lag.collect()), memory, cores, caught_up_after }
+    WriteRate {
+        per_second,
+        lag: Quantiles::of(lag.collect()),
+        memory,
+        cores,
+        caught_up_after,
+    }
 }
 
 pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
     let writers = connect_writers(connect).await;
-    writers[0].mkdir(ROOT, &PERSISTENT).await.expect("the directory is created");
+    writers[0]
+        .mkdir(ROOT, &PERSISTENT)
+        .await
+        .expect("the directory is created");
     let (stop, done) = (CancellationToken::new(), AtomicU64::new(0));
-    let writing =
-        join_all(writers.iter().enumerate().map(|(n, client)| write_until_stopped(client, n, &stop, &done)));
+    let writing = join_all(
+        writers
+            .iter()
+            .enumerate()
+            .map(|(n, client)| write_until_stopped(client, n, &stop, &done)),
+    );
     let timing = async {
         // Let the server warm up.
         tokio::time::sleep(span / 2).await;
         let (start, before) = (Instant::now(), done.load(Ordering::Relaxed));
         tokio::time::sleep(span / 2).await;
-        let per_second = (done.load(Ordering::Relaxed) - before) as f64 / start.elapsed().as_secs_f64();
+        let per_second =
+            (done.load(Ordering::Relaxed) - before) as f64 / start.elapsed().as_secs_f64();
         stop.cancel();
         per_second
     };
@@ -137,12 +170,20 @@ async fn connect_writers(connect: &str) -> Vec<Client> {
 }
 
 /// Every created znode is deleted again.
-async fn write_until_stopped(client: &Client, writer: usize, stop: &CancellationToken, done: &AtomicU64) {
+async fn write_until_stopped(
+    client: &Client,
+    writer: usize,
+    stop: &CancellationToken,
+    done: &AtomicU64,
+) {
     join_all((0..IN_FLIGHT_PER_SESSION).map(|lane| async move {
         let mut number = 0_u64;
         while !stop.is_cancelled() {
             let path = format!("{ROOT}/w{writer}-{lane:02}-{number:08}");
-            client.create(&path, b"0123456789abcdef", &PERSISTENT).await.expect("a creation");
+            client
+                .create(&path, b"0123456789abcdef", &PERSISTENT)
+                .await
+                .expect("a creation");
             client.delete(&path, None).await.expect("a deletion");
             done.fetch_add(2, Ordering::Relaxed);
             number += 1;

@@ -40,19 +40,28 @@ impl Random {
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 5] =
-        [Self::LeaderKilled, Self::ServerPaused, Self::FollowerCutOff, Self::QuorumLost, Self::AclsTightened];
+    pub(super) const ALL: [Self; 5] = [
+        Self::LeaderKilled,
+        Self::ServerPaused,
+        Self::FollowerCutOff,
+        Self::QuorumLost,
+        Self::AclsTightened,
+    ];
 
     /// Causes the fault, ends it after a random time, and waits until all servers serve. `own` is the console's server.
     pub(super) async fn happen(self, ensemble: &mut Ensemble, own: usize, random: &mut Random) {
         let (followers, leader) = (ensemble.followers().await, ensemble.leader().await);
         let duration = Duration::from_millis(random.pick(DURATION_MS) as u64);
         let last = async |target: String| {
-            print_line(&format!("{} {self:?} for {duration:?}: {target}", zooscope::clock::now()));
+            print_line(&format!(
+                "{} {self:?} for {duration:?}: {target}",
+                zooscope::clock::now()
+            ));
             tokio::time::sleep(duration).await;
         };
-        let servers =
-            |indexes: &[usize]| format!("servers {indexes:?}; {leader} leads, the console uses {own}");
+        let servers = |indexes: &[usize]| {
+            format!("servers {indexes:?}; {leader} leads, the console uses {own}")
+        };
 
         match self {
             Self::LeaderKilled => {
@@ -100,7 +109,10 @@ async fn hide_members(connect: &str) -> usize {
     let mut count = 0;
     for lock in &LOCKS {
         for name in client.list_children(lock.path).await.unwrap() {
-            match client.set_acl(&format!("{}/{name}", lock.path), &Acls::creator_all(), None).await {
+            match client
+                .set_acl(&format!("{}/{name}", lock.path), &Acls::creator_all(), None)
+                .await
+            {
                 Ok(_) => count += 1,
                 Err(Error::NoNode) => {}
                 Err(error) => panic!("{name}: {error}"),

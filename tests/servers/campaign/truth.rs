@@ -21,21 +21,29 @@ pub(super) struct Turn {
 }
 
 /// Whether `holder` can have held the lock at some moment of the period. `None` stands for a free lock.
-pub(super) fn is_possible(turns: &[Turn], holder: Option<&str>, period: &RangeInclusive<i64>) -> bool {
+pub(super) fn is_possible(
+    turns: &[Turn],
+    holder: Option<&str>,
+    period: &RangeInclusive<i64>,
+) -> bool {
     let (start, end) = (*period.start(), *period.end());
     let Some(holder) = holder else {
-        return !turns.iter().any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
+        return !turns
+            .iter()
+            .any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
     };
 
     // A client that lost its session while it waited has no turn, but its neighbours limit its period.
     let position = sequence(holder);
-    turns.iter().all(|turn| match sequence(&turn.name).cmp(position) {
-        std::cmp::Ordering::Less => turn.confirmed_ms.is_none_or(|confirmed| confirmed <= end),
-        std::cmp::Ordering::Equal => {
-            turn.name == holder && turn.released_ms.is_none_or(|released| released >= start)
-        }
-        std::cmp::Ordering::Greater => turn.acquired_ms >= start,
-    })
+    turns
+        .iter()
+        .all(|turn| match sequence(&turn.name).cmp(position) {
+            std::cmp::Ordering::Less => turn.confirmed_ms.is_none_or(|confirmed| confirmed <= end),
+            std::cmp::Ordering::Equal => {
+                turn.name == holder && turn.released_ms.is_none_or(|released| released >= start)
+            }
+            std::cmp::Ordering::Greater => turn.acquired_ms >= start,
+        })
 }
 
 /// ZooKeeper appends ten digits.
@@ -71,6 +79,10 @@ fn old_early_and_missing_holders_are_impossible() {
         (None, 10..=40, false),
         (None, 40..=70, true),
     ] {
-        assert_eq!(is_possible(&turns, holder, &period), expected, "{holder:?} in {period:?}");
+        assert_eq!(
+            is_possible(&turns, holder, &period),
+            expected,
+            "{holder:?} in {period:?}"
+        );
     }
 }

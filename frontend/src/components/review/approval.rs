@@ -26,17 +26,22 @@ pub(crate) fn matching_approval(
     });
     Effect::new(move || {
         let requests = own_requests.read();
-        if let Some(request) = requests.iter().find(|request| request.state != ApprovalState::Rejected)
+        if let Some(request) = requests
+            .iter()
+            .find(|request| request.state != ApprovalState::Rejected)
             && fields.reason.read_untracked().is_empty()
         {
             fields.reason.set(request.reason.clone());
-            fields.ticket.set(request.ticket.clone().unwrap_or_default());
+            fields
+                .ticket
+                .set(request.ticket.clone().unwrap_or_default());
         }
     });
     Memo::new(move |_| {
         let (reason, ticket) = (fields.reason.get(), fields.ticket.get());
         let matches = |request: &&ApprovalBody| {
-            request.reason == reason.trim() && request.ticket.as_deref().unwrap_or_default() == ticket.trim()
+            request.reason == reason.trim()
+                && request.ticket.as_deref().unwrap_or_default() == ticket.trim()
         };
         own_requests.read().iter().find(matches).cloned()
     })
@@ -44,12 +49,26 @@ pub(crate) fn matching_approval(
 
 pub(crate) fn approval_status(request: &ApprovalBody) -> impl IntoView + use<> {
     let (level, title, body) = match request.state {
-        ApprovalState::Waiting => (Level::Watch, "Waiting for approval", text::REQUEST_WAITS_BODY.to_owned()),
+        ApprovalState::Waiting => (
+            Level::Watch,
+            "Waiting for approval",
+            text::REQUEST_WAITS_BODY.to_owned(),
+        ),
         ApprovalState::Approved => {
             let by = text::decision(request).unwrap_or_default();
-            (Level::Ok, "Approved", format!("{by} You can now execute the action.").trim().to_owned())
+            (
+                Level::Ok,
+                "Approved",
+                format!("{by} You can now execute the action.")
+                    .trim()
+                    .to_owned(),
+            )
         }
-        ApprovalState::Rejected => (Level::Warn, "Rejected", text::decision(request).unwrap_or_default()),
+        ApprovalState::Rejected => (
+            Level::Warn,
+            "Rejected",
+            text::decision(request).unwrap_or_default(),
+        ),
     };
     let origin = window().location().origin().unwrap_or_default();
     let route = Route::new(&request.cluster, Page::Approvals).with("id", &request.id);

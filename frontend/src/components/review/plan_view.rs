@@ -7,8 +7,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon, identity_table, latest,
-    level_mark, prose, sentences, steps_and_checks, warning_list, znode_table,
+    CopyButton, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon, identity_table,
+    latest, level_mark, prose, sentences, steps_and_checks, warning_list, znode_table,
 };
 use crate::format::{Level, escape_invisible, member_name};
 use crate::state::{Review, Stage, ViewHandle};
@@ -54,11 +54,20 @@ pub(crate) fn summary(
         _ => subject("Item", &seen),
     });
     let mut next = 0;
-    let effects = plan.effects.iter().filter(|effect| !is_detail(effect)).map(|effect| {
-        let is_next = effect.code == "next_holder" && matches!(review.action, Action::Release(_));
-        next += usize::from(is_next);
-        if is_next { next_holder(next - 1, effect.clone(), members) } else { sentence(effect) }
-    });
+    let effects = plan
+        .effects
+        .iter()
+        .filter(|effect| !is_detail(effect))
+        .map(|effect| {
+            let is_next =
+                effect.code == "next_holder" && matches!(review.action, Action::Release(_));
+            next += usize::from(is_next);
+            if is_next {
+                next_holder(next - 1, effect.clone(), members)
+            } else {
+                sentence(effect)
+            }
+        });
     let effects: Vec<_> = effects.collect();
     view! {
         <ol class="plan-summary" data-testid="plan-course">{first} {effects}</ol>
@@ -69,19 +78,36 @@ pub(crate) fn summary(
 
 fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyView {
     let czxid = seen.czxid;
-    let member = latest(move || members.read().holders.iter().find(|holder| holder.czxid == czxid).cloned());
+    let member = latest(move || {
+        members
+            .read()
+            .holders
+            .iter()
+            .find(|holder| holder.czxid == czxid)
+            .cloned()
+    });
     let name = move || {
         member.read().as_ref().map(member_name).unwrap_or_else(|| {
             let session = || seen.session.map(|session| session.to_string());
-            seen.identity.clone().or_else(session).unwrap_or_else(|| seen.path.name().to_owned())
+            seen.identity
+                .clone()
+                .or_else(session)
+                .unwrap_or_else(|| seen.path.name().to_owned())
         })
     };
     let created = seen.created;
     // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
     let held_since = move || {
         let members = members.read();
-        let is_first = members.holders.first().is_some_and(|holder| holder.czxid == czxid);
-        let tenure = members.lock.as_ref().filter(|_| is_first).and_then(|lock| lock.held_since);
+        let is_first = members
+            .holders
+            .first()
+            .is_some_and(|holder| holder.czxid == czxid);
+        let tenure = members
+            .lock
+            .as_ref()
+            .filter(|_| is_first)
+            .and_then(|lock| lock.held_since);
         Some(tenure.unwrap_or(created))
     };
     let client = move || {
@@ -90,9 +116,17 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
             view! { <span class="mono soft client">{client.clone()} <CopyButton value=client what="address"/></span> },
         )
     };
-    let label = move || if gone.get() { "Held before" } else { "Holds now" };
+    let label = move || {
+        if gone.get() {
+            "Held before"
+        } else {
+            "Holds now"
+        }
+    };
     let held_for = move || {
-        (!gone.get()).then(|| view! { <span class="plan-time soft">"held for " {elapsed(held_since)}</span> })
+        (!gone.get()).then(
+            || view! { <span class="plan-time soft">"held for " {elapsed(held_since)}</span> },
+        )
     };
     view! {
         <li data-testid="plan-holder">
@@ -151,7 +185,11 @@ fn sentence(effect: &PlanMessage) -> AnyView {
 /// `None` while the live view still shows the old holder.
 pub(crate) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<String> {
     let members = Members::of(target);
-    if members.holders.iter().any(|holder| holder.czxid == released.czxid) {
+    if members
+        .holders
+        .iter()
+        .any(|holder| holder.czxid == released.czxid)
+    {
         return None;
     }
     let names: Vec<String> = members.holders.iter().map(member_name).collect();
@@ -182,10 +220,15 @@ pub(crate) fn details(
         let now = stage.with(|stage| match stage {
             Stage::Changed(_, Ok(plan)) => review.current_identity(&plan.plan).cloned(),
             Stage::Changed(_, Err(_)) | Stage::Gone(_) => None,
-            other => other.plan().and_then(|plan| review.current_identity(&plan.plan).cloned()),
+            other => other
+                .plan()
+                .and_then(|plan| review.current_identity(&plan.plan).cloned()),
         });
         let seen = review.seen.as_ref()?;
-        Some(dialog_section("Target", identity_table(seen, now.as_ref(), "When opened")))
+        Some(dialog_section(
+            "Target",
+            identity_table(seen, now.as_ref(), "When opened"),
+        ))
     };
     // Redraw only if these change, so that a long list keeps its scroll position.
     let others = Memo::new(move |_| {
@@ -198,21 +241,31 @@ pub(crate) fn details(
     let has_no_target = review.with_value(|review| review.seen.is_none());
     let others = move || {
         let (old, now) = others.get()?;
-        let title = if has_no_target { "Target" } else { "Other znodes" };
+        let title = if has_no_target {
+            "Target"
+        } else {
+            "Other znodes"
+        };
         (!old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty()))
             .then(|| dialog_section(title, znode_table(&old, now.as_deref())))
     };
     let rest = move || {
         let plan = plan.read();
         let plan = &plan.as_ref()?.plan;
-        let effects: Vec<PlanMessage> =
-            plan.effects.iter().filter(|effect| is_detail(effect)).cloned().collect();
-        let effects =
-            (!effects.is_empty()).then(|| dialog_section("Effects", sentences(&effects, "effects")));
+        let effects: Vec<PlanMessage> = plan
+            .effects
+            .iter()
+            .filter(|effect| is_detail(effect))
+            .cloned()
+            .collect();
+        let effects = (!effects.is_empty())
+            .then(|| dialog_section("Effects", sentences(&effects, "effects")));
         Some(view! { {effects} {steps_and_checks(plan)} })
     };
     let count = move || {
-        plan.read().as_ref().map(|plan| text::plan_size(plan.plan.steps.len(), plan.plan.guards.len()))
+        plan.read()
+            .as_ref()
+            .map(|plan| text::plan_size(plan.plan.steps.len(), plan.plan.guards.len()))
     };
     let state = move || {
         if changed.get() {

@@ -22,22 +22,41 @@ pub(crate) fn replan_on_change(
     let target = use_cluster_view(move || {
         let review = review.read_value();
         let view = match &review.action {
-            Action::Release(_) | Action::Revoke(_) => View::Lock { path: review.subject.clone() },
-            Action::Evict(owner) => View::Session { session: owner.session },
-            _ => View::Node { path: review.target_path().clone() },
+            Action::Release(_) | Action::Revoke(_) => View::Lock {
+                path: review.subject.clone(),
+            },
+            Action::Evict(owner) => View::Session {
+                session: owner.session,
+            },
+            _ => View::Node {
+                path: review.target_path().clone(),
+            },
         };
         Some((review.cluster.clone(), view))
     });
     // Consumers may take an item without changing its znode.
     let queue = use_cluster_view(move || {
-        let Review { cluster, action, subject, .. } = review.get_value();
+        let Review {
+            cluster,
+            action,
+            subject,
+            ..
+        } = review.get_value();
         match action {
             Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
-            _ => Some((cluster, View::Queue { path: subject, start: 0, limit: 1 })),
+            _ => Some((
+                cluster,
+                View::Queue {
+                    path: subject,
+                    start: 0,
+                    limit: 1,
+                },
+            )),
         }
     });
-    let in_flight =
-        queue.select(move |detail: &QueueDetail| detail.queue.as_ref().and_then(|queue| queue.in_flight));
+    let in_flight = queue.select(move |detail: &QueueDetail| {
+        detail.queue.as_ref().and_then(|queue| queue.in_flight)
+    });
     // Plan again after a connection loss.
     let cluster = expect_context::<ClusterState>();
     let is_connected = Memo::new(move |_| cluster.disabled_reason.with(Option::is_none));
@@ -47,7 +66,8 @@ pub(crate) fn replan_on_change(
         is_connected.get();
     });
     let is_plan_shown = move || {
-        stage.try_with_untracked(|stage| matches!(stage, Stage::Ready(_) | Stage::Changed(..))) == Some(true)
+        stage.try_with_untracked(|stage| matches!(stage, Stage::Ready(_) | Stage::Changed(..)))
+            == Some(true)
     };
     let replan = move || {
         if is_plan_shown() {
@@ -77,14 +97,24 @@ pub(crate) fn replan_on_change(
 
 /// Whether the target was deleted or replaced. Items are exempt, because the server follows them to their new znodes.
 fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
-    if matches!(review.action, Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)) {
+    if matches!(
+        review.action,
+        Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)
+    ) {
         return false;
     }
-    let Some(seen) = &review.seen else { return false };
+    let Some(seen) = &review.seen else {
+        return false;
+    };
     untrack(|| {
         target.with(|content| match content {
-            Some(Content::Lock(detail)) => !detail.holders.iter().any(|holder| holder.czxid == seen.czxid),
-            Some(Content::Node(node)) => node.as_ref().is_none_or(|node| node.stat.czxid != seen.czxid),
+            Some(Content::Lock(detail)) => !detail
+                .holders
+                .iter()
+                .any(|holder| holder.czxid == seen.czxid),
+            Some(Content::Node(node)) => node
+                .as_ref()
+                .is_none_or(|node| node.stat.czxid != seen.czxid),
             _ => false,
         })
     })
@@ -93,7 +123,13 @@ fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
 /// The review for releasing the next holder, if there is exactly one.
 pub(crate) fn successor(target: ViewHandle, review: Review) -> Option<Review> {
     let holders = untrack(|| target.read(|detail: &LockDetail| detail.holders.clone()))?;
-    let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else { return None };
+    let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else {
+        return None;
+    };
     let seen = expected_member(holder);
-    Some(Review { action: Action::Release(seen.target()), seen: Some(seen), ..review })
+    Some(Review {
+        action: Action::Release(seen.target()),
+        seen: Some(seen),
+        ..review
+    })
 }

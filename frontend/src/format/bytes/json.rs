@@ -81,7 +81,11 @@ mod tests {
         let text = "[".repeat(LEVELS) + &"]".repeat(LEVELS);
         assert!(is_valid(&text, false));
         let indented = indent(&text, 100_000);
-        assert!((100_000..110_000).contains(&indented.len()), "{}", indented.len());
+        assert!(
+            (100_000..110_000).contains(&indented.len()),
+            "{}",
+            indented.len()
+        );
     }
 
     #[test]

@@ -31,7 +31,8 @@ impl ZnodeData {
             self.truncated |= truncated;
             self.layers.push(name.to_owned());
         }
-        self.layers.extend(java_class(&self.bytes).map(|class| format!("Java {class}")));
+        self.layers
+            .extend(java_class(&self.bytes).map(|class| format!("Java {class}")));
         self
     }
 }
@@ -58,7 +59,9 @@ fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
     const EXTRA: u8 = 4;
     const NAME: u8 = 8;
     const COMMENT: u8 = 16;
-    let (&[0x1f, 0x8b, 8, flags, ..], mut rest) = data.split_first_chunk::<10>()? else { return None };
+    let (&[0x1f, 0x8b, 8, flags, ..], mut rest) = data.split_first_chunk::<10>()? else {
+        return None;
+    };
     if flags & EXTRA != 0 {
         let (length, extra) = rest.split_first_chunk::<2>()?;
         rest = extra.get(usize::from(u16::from_le_bytes(*length))..)?;
@@ -69,7 +72,11 @@ fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
             rest = &rest[end + 1..];
         }
     }
-    if flags & CHECKSUM != 0 { rest.get(2..) } else { Some(rest) }
+    if flags & CHECKSUM != 0 {
+        rest.get(2..)
+    } else {
+        Some(rest)
+    }
 }
 
 /// Returns the decompressed data, whether it is only the beginning, and how many bytes follow the compressed data.
@@ -79,8 +86,13 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
     let mut output = vec![0; 64 * 1024];
     let (mut read, mut written) = (0, 0);
     let is_complete = loop {
-        let (status, consumed, produced) =
-            decompress(&mut decompressor, data.get(read..)?, &mut output, written, flags);
+        let (status, consumed, produced) = decompress(
+            &mut decompressor,
+            data.get(read..)?,
+            &mut output,
+            written,
+            flags,
+        );
         read += consumed;
         written += produced;
         match status {
@@ -99,10 +111,12 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
 
 fn java_string(data: &[u8]) -> Option<&[u8]> {
     let (length, text) = match data.strip_prefix(&JAVA_STREAM)?.split_first()? {
-        (0x74, rest) => {
-            rest.split_first_chunk().map(|(length, text)| (u64::from(u16::from_be_bytes(*length)), text))
-        }
-        (0x7c, rest) => rest.split_first_chunk().map(|(length, text)| (u64::from_be_bytes(*length), text)),
+        (0x74, rest) => rest
+            .split_first_chunk()
+            .map(|(length, text)| (u64::from(u16::from_be_bytes(*length)), text)),
+        (0x7c, rest) => rest
+            .split_first_chunk()
+            .map(|(length, text)| (u64::from_be_bytes(*length), text)),
         _ => None,
     }?;
     Some(&text[..text.len().min(usize::try_from(length).ok()?)])
@@ -142,7 +156,11 @@ mod tests {
     use crate::format::DataFormat;
 
     fn decode(data: &[u8]) -> (String, String) {
-        let data = ZnodeData { bytes: data.to_vec(), ..ZnodeData::default() }.decoded();
+        let data = ZnodeData {
+            bytes: data.to_vec(),
+            ..ZnodeData::default()
+        }
+        .decoded();
         assert!(!data.truncated);
         let format = data.formats()[0];
         (data.layers.join(", "), data.render(format, usize::MAX))
@@ -157,7 +175,11 @@ mod tests {
     #[test]
     fn compressed_data_is_decoded() {
         assert_decodes(GZIP, "gzip", "{\n  \"a\": [\n    1,\n    2\n  ]\n}");
-        assert_decodes(b"x\x9c\xcbH\xcd\xc9\xc9\x07\x00\x06,\x02\x15", "zlib", "hello");
+        assert_decodes(
+            b"x\x9c\xcbH\xcd\xc9\xc9\x07\x00\x06,\x02\x15",
+            "zlib",
+            "hello",
+        );
         let both = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xab\x98s\xda\xe3\xec\xc9\x93\xec\x0cl:L\xa2\x00D\xfe\x85\xaa\x0d\x00\x00\x00";
         assert_decodes(both, "gzip, zlib", "hello");
         // This has a valid header of zlib.
@@ -166,14 +188,21 @@ mod tests {
 
     #[test]
     fn java_strings_and_classes_are_recognised() {
-        assert_decodes(b"\xac\xed\0\x05t\0\x08hello \xc3\xa9", "Java String", "hello é");
+        assert_decodes(
+            b"\xac\xed\0\x05t\0\x08hello \xc3\xa9",
+            "Java String",
+            "hello é",
+        );
         let date = b"\xac\xed\0\x05sr\0\x0ejava.util.Datehj\x81\x01KYt\x19\x03\0\0xpw\x08\0\0\0\0\0\0\0\0x";
         assert_eq!(decode(date).0, "Java java.util.Date");
     }
 
     #[test]
     fn hbase_message_follows_the_id_of_its_writer() {
-        for data in [b"PBUF\x08\x07".as_slice(), b"\xff\0\0\0\x0cmaster:16000PBUF\x08\x07"] {
+        for data in [
+            b"PBUF\x08\x07".as_slice(),
+            b"\xff\0\0\0\x0cmaster:16000PBUF\x08\x07",
+        ] {
             assert_decodes(data, "HBase", "1: 7\n");
         }
     }
@@ -181,20 +210,44 @@ mod tests {
     #[test]
     fn decompression_is_limited() {
         let mut zeros = ZlibEncoder::new(Vec::new(), Compression::fast());
-        zeros.write_all(&vec![0; 64_000_000]).expect("it is in memory");
+        zeros
+            .write_all(&vec![0; 64_000_000])
+            .expect("it is in memory");
         let zeros = zeros.finish().expect("it is in memory");
-        let data = ZnodeData { bytes: zeros, ..ZnodeData::default() }.decoded();
-        assert_eq!((data.bytes.len(), data.truncated), (MAX_DECOMPRESSED_BYTES, true));
+        let data = ZnodeData {
+            bytes: zeros,
+            ..ZnodeData::default()
+        }
+        .decoded();
+        assert_eq!(
+            (data.bytes.len(), data.truncated),
+            (MAX_DECOMPRESSED_BYTES, true)
+        );
     }
 
     #[test]
     fn beginning_of_truncated_data_is_decoded() {
         let bytes = GZIP[..GZIP.len() - 12].to_vec();
-        let data = ZnodeData { bytes: bytes.clone(), truncated: true, ..ZnodeData::default() };
+        let data = ZnodeData {
+            bytes: bytes.clone(),
+            truncated: true,
+            ..ZnodeData::default()
+        };
         let data = data.decoded();
-        assert_eq!((data.formats()[0], data.truncated), (DataFormat::Json, true), "{data:?}");
-        let stored = ZnodeData { bytes, ..ZnodeData::default() };
-        assert_eq!(stored.clone().decoded(), stored, "incomplete data is shown as it is stored");
+        assert_eq!(
+            (data.formats()[0], data.truncated),
+            (DataFormat::Json, true),
+            "{data:?}"
+        );
+        let stored = ZnodeData {
+            bytes,
+            ..ZnodeData::default()
+        };
+        assert_eq!(
+            stored.clone().decoded(),
+            stored,
+            "incomplete data is shown as it is stored"
+        );
     }
 
     #[test]
@@ -205,8 +258,15 @@ mod tests {
                 bytes[position] = byte;
                 for length in [position, GZIP.len()] {
                     let bytes = bytes[..length].to_vec();
-                    let data = ZnodeData { bytes, truncated: true, ..ZnodeData::default() }.decoded();
-                    data.formats().into_iter().for_each(|format| drop(data.render(format, 100)));
+                    let data = ZnodeData {
+                        bytes,
+                        truncated: true,
+                        ..ZnodeData::default()
+                    }
+                    .decoded();
+                    data.formats()
+                        .into_iter()
+                        .for_each(|format| drop(data.render(format, 100)));
                 }
             }
         }

@@ -92,14 +92,20 @@ mod tests {
         let server = b"\x0a\x11\x0a\x05host1\x10\x94}\x18\xe0\xd4\x98\xac\xd31";
         let data = [server.as_slice(), b"\x15\x01\0\0\0\x1a\0\x22\x02\xff\0"].concat();
         assert!(is_message(&data));
-        let expected =
-            "1: {\n  1: \"host1\"\n  2: 16020\n  3: 1706000001632\n}\n2: 0x00000001\n3: \"\"\n4: ff00\n";
+        let expected = "1: {\n  1: \"host1\"\n  2: 16020\n  3: 1706000001632\n}\n2: 0x00000001\n3: \"\"\n4: ff00\n";
         assert_eq!(fields(&data, usize::MAX), expected);
     }
 
     #[test]
     fn other_data_is_not_a_message() {
-        for data in [b"".as_slice(), &[0; 8], b"\x08", b"\x0a\x05ab", b"Gr\xfc\xdfe", &[0xff; 12]] {
+        for data in [
+            b"".as_slice(),
+            &[0; 8],
+            b"\x08",
+            b"\x0a\x05ab",
+            b"Gr\xfc\xdfe",
+            &[0xff; 12],
+        ] {
             assert!(!is_message(data), "{data:?}");
         }
     }
@@ -108,7 +114,11 @@ mod tests {
     fn nested_messages_are_limited() {
         let mut data = vec![0x08, 0x01];
         for _ in 0..40 {
-            data = [&[0x0a, u8::try_from(data.len()).expect("short")], data.as_slice()].concat();
+            data = [
+                &[0x0a, u8::try_from(data.len()).expect("short")],
+                data.as_slice(),
+            ]
+            .concat();
         }
         assert_eq!(fields(&data, usize::MAX).matches('{').count(), MAX_DEPTH);
         assert!(fields(&[0x08, 0x01].repeat(100_000), 1_000).len() < 1_100);

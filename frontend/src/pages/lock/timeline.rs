@@ -11,16 +11,16 @@ use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 use crate::browser::{has_modifier, scoped_interval, scoped_timeout};
 use crate::components::{
     Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon_button, latest,
-    legend_entry, name_text, option_control, pointer_position, rows_box, selection_note, short_time,
-    skeleton, slice_rows, text_of, time_axis, time_chart, track_drag, virtual_rows,
+    legend_entry, name_text, option_control, pointer_position, rows_box, selection_note,
+    short_time, skeleton, slice_rows, text_of, time_axis, time_chart, track_drag, virtual_rows,
 };
 use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
 use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
 use crate::router::{Router, UrlOption};
 use crate::state::{Clock, History, Stream, utc_offset_minutes};
 use crate::timeline::{
-    DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds, lanes,
-    lock_at, worst_hold,
+    DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds,
+    lanes, lock_at, worst_hold,
 };
 use crate::{api, text};
 
@@ -39,19 +39,27 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 static FORMS: [UrlOption<bool>; 2] = [(false, "", "Chart"), (true, "table", "Table")];
 
 const COLUMNS: &[Column<Row<RecordedContender>>] = &[
-    Column::new("c-who fill", "Client", |contender| text_of(contender, contender_name).into_any()),
+    Column::new("c-who fill", "Client", |contender| {
+        text_of(contender, contender_name).into_any()
+    }),
     Column::new("c-when num", "Queued", |contender| {
         text_of(contender, |contender| short_time(contender.joined)).into_any()
     }),
-    Column::new("c-waited right num", "Waited", |contender: Row<RecordedContender>| {
-        text_of(contender, waited).into_any()
-    })
+    Column::new(
+        "c-waited right num",
+        "Waited",
+        |contender: Row<RecordedContender>| text_of(contender, waited).into_any(),
+    )
     .narrow("waited ", ""),
-    Column::new("c-held right num", "Held", |contender: Row<RecordedContender>| {
-        text_of(contender, held).into_any()
-    })
+    Column::new(
+        "c-held right num",
+        "Held",
+        |contender: Row<RecordedContender>| text_of(contender, held).into_any(),
+    )
     .narrow("held ", ""),
-    Column::new("c-end fill soft", "End", |contender| text_of(contender, end_reason).into_any()),
+    Column::new("c-end fill soft", "End", |contender| {
+        text_of(contender, end_reason).into_any()
+    }),
 ];
 
 fn end_reason(contender: &RecordedContender) -> String {
@@ -128,7 +136,9 @@ impl TimelineState {
         self.running_requests.update_value(|running| *running += 1);
         spawn_local(async move {
             let response = api::lock_timeline(&cluster, &path, range, MAX_CONTENDERS).await;
-            let _ = self.running_requests.try_update_value(|running| *running -= 1);
+            let _ = self
+                .running_requests
+                .try_update_value(|running| *running -= 1);
             if self.range.try_get_untracked() != Some(range) {
                 return;
             }
@@ -145,7 +155,11 @@ impl TimelineState {
     /// The range never ends in the future.
     fn show(self, range: TimeRange) {
         let now = self.now();
-        self.range.set(if range.to > now { TimeRange::ending_at(now, range.span_ms()) } else { range });
+        self.range.set(if range.to > now {
+            TimeRange::ending_at(now, range.span_ms())
+        } else {
+            range
+        });
     }
 
     fn zoom(self, factor: f64) {
@@ -159,7 +173,10 @@ impl TimelineState {
 
     fn show_latest(self) {
         self.cursor.set(None);
-        self.show(TimeRange::ending_at(self.now(), self.range.get_untracked().span_ms()));
+        self.show(TimeRange::ending_at(
+            self.now(),
+            self.range.get_untracked().span_ms(),
+        ));
     }
 
     /// Reactive.
@@ -183,12 +200,14 @@ impl TimelineState {
 
     /// Reads the loaded timeline. Reactive.
     fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
-        self.loaded.with(|loaded| loaded.as_ref().map(|(timeline, at)| read(timeline, *at)))
+        self.loaded
+            .with(|loaded| loaded.as_ref().map(|(timeline, at)| read(timeline, *at)))
     }
 
     fn gaps(self) -> Vec<(f64, f64)> {
         let range = self.range.get();
-        self.with(|timeline, _| gap_sides(range, &timeline.gaps)).unwrap_or_default()
+        self.with(|timeline, _| gap_sides(range, &timeline.gaps))
+            .unwrap_or_default()
     }
 
     fn marks(self) -> Vec<Shape> {
@@ -237,8 +256,13 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
         Content::EmptyTable => empty_state(Icon::HISTORY, "No clients", text::NO_CONTENDERS_BODY),
     };
     let outdated = move || {
-        let error = state.error.get().filter(|_| state.loaded.with(Option::is_some))?;
-        Some(view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> })
+        let error = state
+            .error
+            .get()
+            .filter(|_| state.loaded.with(Option::is_some))?;
+        Some(
+            view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
+        )
     };
     view! {
         <div class="timeline" data-testid="timeline">
@@ -256,7 +280,9 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
 fn headline(worst: &WorstHold) -> AnyView {
     let (from, to) = worst.span;
     let time = text::time_range(TimeRange { from, to }, utc_offset_minutes(from));
-    let end = worst.end.map(|end| format!(", then {}", text::contender_end(end)));
+    let end = worst
+        .end
+        .map(|end| format!(", then {}", text::contender_end(end)));
     view! {
         <div class="timeline-head" data-testid="worst-hold">
             <h2>{text::worst_hold(worst)}</h2>
@@ -273,7 +299,10 @@ fn tools(state: TimelineState) -> AnyView {
     };
     let long_waits = move || {
         let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten()?;
-        Some(legend_entry("late", &format!("waits over {}", text::round_duration(threshold))))
+        Some(legend_entry(
+            "late",
+            &format!("waits over {}", text::round_duration(threshold)),
+        ))
     };
     view! {
         <div class="timeline-tools">
@@ -295,13 +324,30 @@ fn tools(state: TimelineState) -> AnyView {
 fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
     let lanes = Memo::new(move |_| state.with(lanes).unwrap_or_default());
     let clients = Memo::new(move |_| {
-        lanes.with(|lanes| lanes.iter().map(|lane| lane.client.clone()).collect::<Vec<String>>())
+        lanes.with(|lanes| {
+            lanes
+                .iter()
+                .map(|lane| lane.client.clone())
+                .collect::<Vec<String>>()
+        })
     });
     let count = Memo::new(move |_| clients.with(Vec::len));
-    let kind = ListKind { role: "group", class: "t-lanes", label: "Clients, in queue order", one_line: true };
+    let kind = ListKind {
+        role: "group",
+        class: "t-lanes",
+        label: "Clients, in queue order",
+        one_line: true,
+    };
     let slice = move |range| clients.with(|clients| slice_rows(clients, range));
     let row = move |client: String, _: Signal<usize>| client_lane(state, lanes, client);
-    let rows = virtual_rows(ListHandle::new(), kind, holder_lane(state, worst), count, slice, row);
+    let rows = virtual_rows(
+        ListHandle::new(),
+        kind,
+        holder_lane(state, worst),
+        count,
+        slice,
+        row,
+    );
     view! {
         <div
             class="lanes"
@@ -328,16 +374,26 @@ fn holder_lane(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView 
             threshold.is_some_and(|threshold| worst.span.0.millis_until(worst.span.1) >= threshold)
         });
         let held = state.with(|timeline, at| ("held", bars(range, &holds(timeline, at))));
-        held.into_iter().chain(late.map(|late| ("worst", bars(range, &[late.span])))).collect::<Vec<_>>()
+        held.into_iter()
+            .chain(late.map(|late| ("worst", bars(range, &[late.span]))))
+            .collect::<Vec<_>>()
     };
     let names = move || {
         let range = state.range.get();
-        state.with(|timeline, at| hold_names(timeline, range, at)).unwrap_or_default()
+        state
+            .with(|timeline, at| hold_names(timeline, range, at))
+            .unwrap_or_default()
     };
     let value_text = move || {
         let selected = state.selected();
-        let moment = state.with(|timeline, _| lock_at(timeline, selected)).flatten();
-        format!("{}: {}", short_time(selected), text::lock_moment(moment.as_ref()))
+        let moment = state
+            .with(|timeline, _| lock_at(timeline, selected))
+            .flatten();
+        format!(
+            "{}: {}",
+            short_time(selected),
+            text::lock_moment(moment.as_ref())
+        )
     };
     view! {
         <div class="lane-head">
@@ -372,13 +428,22 @@ fn holder_lane(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView 
 
 fn client_lane(state: TimelineState, lanes: Memo<Vec<Lane>>, client: String) -> AnyView {
     let name = name_text(&client);
-    let lane = latest(move || lanes.with(|lanes| lanes.iter().find(|lane| lane.client == client).cloned()));
+    let lane = latest(move || {
+        lanes.with(|lanes| lanes.iter().find(|lane| lane.client == client).cloned())
+    });
     let shapes = move || {
         let range = state.range.get();
         lane.with(|lane| {
             let Some(lane) = lane else { return Vec::new() };
-            let shapes = [("wait", &lane.waits), ("late", &lane.long_waits), ("held", &lane.holds)];
-            shapes.into_iter().map(|(class, spans)| (class, bars(range, spans))).collect()
+            let shapes = [
+                ("wait", &lane.waits),
+                ("late", &lane.long_waits),
+                ("held", &lane.holds),
+            ];
+            shapes
+                .into_iter()
+                .map(|(class, spans)| (class, bars(range, spans)))
+                .collect()
         })
     };
     view! {
@@ -433,27 +498,46 @@ fn handle_wheel(state: TimelineState, event: &web_sys::WheelEvent) {
 
 fn handle_drag(state: TimelineState, event: &web_sys::PointerEvent) {
     let (range, width) = (state.range.get_untracked(), chart_width(state));
-    track_drag(event, state.dragged, move |(distance, _)| state.show(range.panned(-distance / width)));
+    track_drag(event, state.dragged, move |(distance, _)| {
+        state.show(range.panned(-distance / width))
+    });
 }
 
 /// In pixels.
 fn chart_width(state: TimelineState) -> f64 {
-    state.chart.get_untracked().map_or(1.0, |chart| f64::from(chart.client_width()).max(1.0))
+    state
+        .chart
+        .get_untracked()
+        .map_or(1.0, |chart| f64::from(chart.client_width()).max(1.0))
 }
 
 fn selected_note(state: TimelineState) -> Option<AnyView> {
     let selected = state.selected();
     let moment = state.with(|timeline, _| lock_at(timeline, selected))?;
-    let description = view! { <span class="grow">{text::lock_moment(moment.as_ref())}</span> }.into_any();
-    Some(selection_note("timeline-note", short_time(selected), description, move || state.open_selected()))
+    let description =
+        view! { <span class="grow">{text::lock_moment(moment.as_ref())}</span> }.into_any();
+    Some(selection_note(
+        "timeline-note",
+        short_time(selected),
+        description,
+        move || state.open_selected(),
+    ))
 }
 
 fn durations(timeline: &LockTimeline) -> AnyView {
     let durations = &timeline.durations;
     let row = |(name, percentiles): (&'static str, Option<Percentiles>)| {
-        let Percentiles { p50_ms, p95_ms, p99_ms, max_ms } = percentiles?;
+        let Percentiles {
+            p50_ms,
+            p95_ms,
+            p99_ms,
+            max_ms,
+        } = percentiles?;
         let value = |millis: u64| view! { <td class="right num">{format_latency(millis)}</td> };
-        let values = [p50_ms, p95_ms, p99_ms, max_ms].map(value).into_iter().collect_view();
+        let values = [p50_ms, p95_ms, p99_ms, max_ms]
+            .map(value)
+            .into_iter()
+            .collect_view();
         Some(view! { <tr><th scope="row">{name}</th>{values}</tr> })
     };
     let rows = [
@@ -463,11 +547,18 @@ fn durations(timeline: &LockTimeline) -> AnyView {
     ];
     let rows = rows.into_iter().filter_map(row).collect_view();
     let end = |gap: Option<Timestamp>| gap.unwrap_or(timeline.to).min(timeline.to);
-    let missing: u64 =
-        timeline.gaps.iter().map(|gap| gap.since.max(timeline.from).millis_until(end(gap.until))).sum();
+    let missing: u64 = timeline
+        .gaps
+        .iter()
+        .map(|gap| gap.since.max(timeline.from).millis_until(end(gap.until)))
+        .sum();
     let missing = (missing > 0).then(|| format!(" ({} without data)", format_duration(missing)));
     let left_out = (timeline.left_out > 0).then(|| {
-        let clients = text::many(u64::from(timeline.left_out), "short entry is", "short entries are");
+        let clients = text::many(
+            u64::from(timeline.left_out),
+            "short entry is",
+            "short entries are",
+        );
         view! { <p class="quiet footnote">{clients} " not in the chart. Zoom in to see them."</p> }
     });
     view! {
@@ -490,18 +581,32 @@ fn contender_table(state: TimelineState) -> AnyView {
     type Key = (Timestamp, String);
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
     let keys = Memo::new(move |_| {
-        let keys = state.with(|timeline, _| timeline.contenders.iter().rev().map(key).collect::<Vec<Key>>());
+        let keys = state.with(|timeline, _| {
+            timeline
+                .contenders
+                .iter()
+                .rev()
+                .map(key)
+                .collect::<Vec<Key>>()
+        });
         keys.unwrap_or_default()
     });
     let count = Memo::new(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
-            state
-                .with(|timeline, _| timeline.contenders.iter().find(|other| key(other) == wanted).cloned())?
+            state.with(|timeline, _| {
+                timeline
+                    .contenders
+                    .iter()
+                    .find(|other| key(other) == wanted)
+                    .cloned()
+            })?
         });
         let open = move || {
             if let Some(contender) = contender.get_untracked() {
-                state.history.open(contender.acquired.unwrap_or(contender.joined));
+                state
+                    .history
+                    .open(contender.acquired.unwrap_or(contender.joined));
             }
         };
         view! {
@@ -510,5 +615,16 @@ fn contender_table(state: TimelineState) -> AnyView {
         .into_any()
     };
     let head = column_titles(COLUMNS);
-    rows_box("", count, grid(ListHandle::new(), "t-contenders", "Holders and waiters", head, keys, row))
+    rows_box(
+        "",
+        count,
+        grid(
+            ListHandle::new(),
+            "t-contenders",
+            "Holders and waiters",
+            head,
+            keys,
+            row,
+        ),
+    )
 }

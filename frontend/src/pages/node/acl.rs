@@ -17,8 +17,13 @@ use crate::state::{BulkJobs, BulkReview, Reviews, expected_node, use_view};
 use crate::text;
 
 const ADMIN: u32 = 16;
-const PERMISSIONS: [(u32, &str); 5] =
-    [(1, "Read"), (2, "Write"), (4, "Create"), (8, "Delete"), (ADMIN, "Administer")];
+const PERMISSIONS: [(u32, &str); 5] = [
+    (1, "Read"),
+    (2, "Write"),
+    (4, "Create"),
+    (8, "Delete"),
+    (ADMIN, "Administer"),
+];
 
 /// The options of the field: value, key and label.
 const GRANTEES: [(&str, &str, &str); 5] = [
@@ -34,7 +39,11 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
         fetched.with(|fetched| match fetched {
             None => ().into_any(),
             Some(Err(error)) => {
-                let class = if error.code().is_some() { "quiet footnote" } else { "warn footnote" };
+                let class = if error.code().is_some() {
+                    "quiet footnote"
+                } else {
+                    "warn footnote"
+                };
                 view! { <p class=class>{error.message()}</p> }.into_any()
             }
             Some(Ok(Node { acl: None, .. })) => footnote("Unknown."),
@@ -45,8 +54,14 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let current = move || fetched.with(|fetched| OpenedAcl::of(fetched.as_ref()?.as_ref().ok()?));
     let path = move || Some(current()?.znode.path);
     let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
-    let edit = action_button(EDIT_ACL, path, path, unknown, move |_| opened.set(untrack(current)));
-    let form = move || opened.get().map(|acl| untrack(|| acl_form(acl, move || opened.set(None))));
+    let edit = action_button(EDIT_ACL, path, path, unknown, move |_| {
+        opened.set(untrack(current))
+    });
+    let form = move || {
+        opened
+            .get()
+            .map(|acl| untrack(|| acl_form(acl, move || opened.set(None))))
+    };
     section("Access", edit, view! { {dynamic(entries)} {dynamic(form)} })
 }
 
@@ -68,7 +83,11 @@ struct OpenedAcl {
 
 impl OpenedAcl {
     fn of(node: &Node) -> Option<Self> {
-        Some(Self { znode: expected_node(node), version: node.stat.aversion, entries: node.acl.clone()? })
+        Some(Self {
+            znode: expected_node(node),
+            version: node.stat.aversion,
+            entries: node.acl.clone()?,
+        })
     }
 }
 
@@ -85,9 +104,17 @@ struct EntryFields {
 
 impl EntryFields {
     fn new(key: u32, entry: &AclEntry) -> Self {
-        let AclEntry { scheme, id, permissions } = entry;
+        let AclEntry {
+            scheme,
+            id,
+            permissions,
+        } = entry;
         let user = || id.split(':').next().unwrap_or_default().to_owned();
-        let digest = if scheme == "digest" { id.clone() } else { String::new() };
+        let digest = if scheme == "digest" {
+            id.clone()
+        } else {
+            String::new()
+        };
         let (scheme, name) = match scheme.as_str() {
             "world" => ("world", String::new()),
             "digest" => ("password", user()),
@@ -116,7 +143,12 @@ impl EntryFields {
                 // The hash covers the name, too.
                 let digest = self.digest.get_value();
                 let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
-                ("digest", Some(digest).filter(|_| is_same).ok_or("Enter a password.")?)
+                (
+                    "digest",
+                    Some(digest)
+                        .filter(|_| is_same)
+                        .ok_or("Enter a password.")?,
+                )
             }
             "" => {
                 let (scheme, id) = name.split_once(':').ok_or("Enter a scheme and an ID.")?;
@@ -124,24 +156,46 @@ impl EntryFields {
             }
             scheme => (scheme, name),
         };
-        Ok(AclEntry { scheme: scheme.to_owned(), id, permissions: self.permissions.get() })
+        Ok(AclEntry {
+            scheme: scheme.to_owned(),
+            id,
+            permissions: self.permissions.get(),
+        })
     }
 }
 
 fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
     let bulk_jobs = expect_context::<BulkJobs>();
-    let OpenedAcl { znode, version, entries } = opened;
-    let fields = (0..).zip(&entries).map(|(key, entry)| EntryFields::new(key, entry));
+    let OpenedAcl {
+        znode,
+        version,
+        entries,
+    } = opened;
+    let fields = (0..)
+        .zip(&entries)
+        .map(|(key, entry)| EntryFields::new(key, entry));
     let rows = RwSignal::new(fields.collect::<Vec<_>>());
     let acl = move || {
-        let acl = rows.read().iter().map(|row| row.entry()).collect::<Result<Vec<_>, _>>()?;
+        let acl = rows
+            .read()
+            .iter()
+            .map(|row| row.entry())
+            .collect::<Result<Vec<_>, _>>()?;
         let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
-        if has_admin { Ok(acl) } else { Err(text::ACL_WITHOUT_ADMIN) }
+        if has_admin {
+            Ok(acl)
+        } else {
+            Err(text::ACL_WITHOUT_ADMIN)
+        }
     };
     let acl = Memo::new(move |_| acl().map_err(str::to_owned));
     let add = move |_| {
-        let entry = AclEntry { scheme: "digest".to_owned(), id: String::new(), permissions: 1 };
+        let entry = AclEntry {
+            scheme: "digest".to_owned(),
+            id: String::new(),
+            permissions: 1,
+        };
         rows.update(|rows| {
             let key = rows.last().map_or(0, |row| row.key + 1);
             rows.push(EntryFields::new(key, &entry));
@@ -149,7 +203,11 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         focus_last_entry();
     };
     let row = move |key: u32, _| {
-        let fields = rows.read_untracked().iter().find(|row| row.key == key).copied()?;
+        let fields = rows
+            .read_untracked()
+            .iter()
+            .find(|row| row.key == key)
+            .copied()?;
         let remove = move || {
             rows.update(|rows| rows.retain(|row| row.key != key));
             focus_last_entry();
@@ -158,17 +216,37 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     };
     let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
     let includes_tree = RwSignal::new(false);
-    let (path, scope) = (znode.path.to_string(), scope_choice(znode.path.clone(), includes_tree));
+    let (path, scope) = (
+        znode.path.to_string(),
+        scope_choice(znode.path.clone(), includes_tree),
+    );
     let review = move |acl| {
-        let Some(route) = router.route_untracked() else { return };
-        let (znode, target, includes_tree) = (znode.clone(), znode.target(), includes_tree.get_untracked());
+        let Some(route) = router.route_untracked() else {
+            return;
+        };
+        let (znode, target, includes_tree) =
+            (znode.clone(), znode.target(), includes_tree.get_untracked());
         if includes_tree {
-            let action = BulkAction::SetAcl { acl_version: version, acl };
-            let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
-            let review = BulkReview { cluster: route.cluster, subject: znode.path, request };
+            let action = BulkAction::SetAcl {
+                acl_version: version,
+                acl,
+            };
+            let request = BulkRequest {
+                action,
+                select: Selection::Tree(SelectedTree { tree: target }),
+            };
+            let review = BulkReview {
+                cluster: route.cluster,
+                subject: znode.path,
+                request,
+            };
             after_dialog_closes(move || bulk_jobs.review(review));
         } else {
-            let action = Action::SetAcl(SetAcl { target, acl_version: version, acl });
+            let action = Action::SetAcl(SetAcl {
+                target,
+                acl_version: version,
+                acl,
+            });
             reviews.start_next(znode.path.clone(), action, Some(znode));
         }
     };
@@ -212,8 +290,18 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
 }
 
 fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView {
-    let EntryFields { scheme, name, password, permissions, digest, .. } = fields;
-    let input = |label: &'static str, kind: &'static str, hint: &'static str, field: RwSignal<String>| {
+    let EntryFields {
+        scheme,
+        name,
+        password,
+        permissions,
+        digest,
+        ..
+    } = fields;
+    let input = |label: &'static str,
+                 kind: &'static str,
+                 hint: &'static str,
+                 field: RwSignal<String>| {
         view! {
             <label class="form-field">
                 <span>{label}</span>
@@ -221,7 +309,11 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
             </label>
         }
     };
-    let password_hint = if digest.with_value(String::is_empty) { "" } else { "Unchanged" };
+    let password_hint = if digest.with_value(String::is_empty) {
+        ""
+    } else {
+        "Unchanged"
+    };
     let name_fields = move || match scheme.get() {
         "world" => ().into_any(),
         "password" => view! {

@@ -39,7 +39,12 @@ pub(super) fn data_section(
         Some(format_size(u64::try_from(stat.data_length).unwrap_or(0)))
     };
     let download = move || {
-        let path = node.read().as_ref().filter(|node| node.readable)?.path.to_string();
+        let path = node
+            .read()
+            .as_ref()
+            .filter(|node| node.readable)?
+            .path
+            .to_string();
         let url = api::node_data_url(&router.cluster(), &path);
         Some(view! { <a class="link" href=url download="" data-testid="download">"Download"</a> })
     };
@@ -52,8 +57,16 @@ pub(super) fn data_section(
 }
 
 fn stored_data(node: &Node) -> ZnodeData {
-    let is_queue_item = node.part_of.as_ref().is_some_and(|part| part.queue && part.path != node.path);
-    ZnodeData { bytes: node.data.0.clone(), truncated: node.truncated, is_queue_item, ..ZnodeData::default() }
+    let is_queue_item = node
+        .part_of
+        .as_ref()
+        .is_some_and(|part| part.queue && part.path != node.path);
+    ZnodeData {
+        bytes: node.data.0.clone(),
+        truncated: node.truncated,
+        is_queue_item,
+        ..ZnodeData::default()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -77,14 +90,22 @@ impl ViewState {
         let charset = RwSignal::new(CHARSETS[0]);
         let data = Memo::new(move |_| {
             let data = stored.get();
-            let data = if as_stored.get() { data } else { data.decoded() };
+            let data = if as_stored.get() {
+                data
+            } else {
+                data.decoded()
+            };
             convert_charset(data, charset.get())
         });
         let selected_format = RwSignal::new(None::<DataFormat>);
         let format = Memo::new(move |_| {
             let formats = data.with(ZnodeData::formats);
-            let selected = selected_format.get().filter(|format| formats.contains(format));
-            selected.or(formats.first().copied()).unwrap_or(DataFormat::Hex)
+            let selected = selected_format
+                .get()
+                .filter(|format| formats.contains(format));
+            selected
+                .or(formats.first().copied())
+                .unwrap_or(DataFormat::Hex)
         });
         let max_text_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
         let rendered = Memo::new(move |_| {
@@ -94,7 +115,16 @@ impl ViewState {
             text.truncate(text.floor_char_boundary(max));
             (text, continues)
         });
-        Self { stored, as_stored, charset, data, selected_format, format, max_text_bytes, rendered }
+        Self {
+            stored,
+            as_stored,
+            charset,
+            data,
+            selected_format,
+            format,
+            max_text_bytes,
+            rendered,
+        }
     }
 
     fn select_format(self, format: DataFormat) {
@@ -116,12 +146,17 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     let is_empty = Memo::new(move |_| state.stored.with(|stored| stored.bytes.is_empty()));
     let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
     let format_control = move || {
-        let options = formats.get().into_iter().map(|format| (format, format.name())).collect();
+        let options = formats
+            .get()
+            .into_iter()
+            .map(|format| (format, format.name()))
+            .collect();
         let choose = move |format| state.select_format(format);
         segmented_control("Format", options, move || state.format.get(), choose)
     };
-    let has_charsets =
-        Memo::new(move |_| state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable));
+    let has_charsets = Memo::new(move |_| {
+        state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable)
+    });
     let text = Signal::derive(move || state.rendered.with(|(text, _)| text.clone()));
     let content = move || {
         if is_empty.get() {
@@ -150,7 +185,10 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
     } else if layers.is_empty() {
         return None;
     } else {
-        (format!("{layers} → {}", state.format.get().name()), "Show as stored")
+        (
+            format!("{layers} → {}", state.format.get().name()),
+            "Show as stored",
+        )
     };
     Some(view! {
         <p class="quiet footnote">
@@ -162,7 +200,9 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
 
 /// Says that there is more data, and offers to show it.
 fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl IntoView> {
-    let (is_truncated, length) = state.stored.with(|stored| (stored.truncated, stored.bytes.len()));
+    let (is_truncated, length) = state
+        .stored
+        .with(|stored| (stored.truncated, stored.bytes.len()));
     let load_rest = load_rest.filter(|_| is_truncated && length < api::MAX_DATA_BYTES);
     let text_continues = state.rendered.with(|(_, continues)| *continues);
     let is_limited = !is_truncated && state.data.with(|data| data.truncated);
@@ -192,7 +232,12 @@ fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoV
     };
     let select = move |event| {
         let name = event_target_value(&event);
-        charset.set(CHARSETS.into_iter().find(|(known, _)| *known == name).unwrap_or(CHARSETS[0]));
+        charset.set(
+            CHARSETS
+                .into_iter()
+                .find(|(known, _)| *known == name)
+                .unwrap_or(CHARSETS[0]),
+        );
     };
     view! {
         <select aria-label="Character set" data-testid="charset" on:change=select>

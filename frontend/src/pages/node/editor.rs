@@ -62,16 +62,27 @@ impl Editor {
             let (original, current) = (original.as_ref()?, current.as_ref()?);
             let is_changed = original.stat.mzxid != current.stat.mzxid;
             let [original, theirs] = [original, current].map(|node| Draft::new(&node.data.0));
-            is_changed.then(|| Merge::new(&original, &theirs, &draft.read())).flatten()
+            is_changed
+                .then(|| Merge::new(&original, &theirs, &draft.read()))
+                .flatten()
         });
         let chosen = move |region: &MergeRegion| {
-            choices.read().iter().find(|choice| choice.region == *region).map(|choice| choice.text.clone())
+            choices
+                .read()
+                .iter()
+                .find(|choice| choice.region == *region)
+                .map(|choice| choice.text.clone())
         };
         let result = Memo::new(move |_| {
             let merged = merge.read().as_ref().map(|merge| merge.result(chosen));
-            let draft = merged.unwrap_or_else(|| Some(draft.get())).ok_or("Choose a version first.")?;
+            let draft = merged
+                .unwrap_or_else(|| Some(draft.get()))
+                .ok_or("Choose a version first.")?;
             let data = draft.data().ok_or("This is not valid base64.")?;
-            let is_same = current.read().as_ref().is_some_and(|node| node.data.0 == data);
+            let is_same = current
+                .read()
+                .as_ref()
+                .is_some_and(|node| node.data.0 == data);
             match data.len() {
                 _ if is_same => Err("No changes."),
                 0..=SetData::MAX_DATA => Ok(data),
@@ -99,9 +110,16 @@ impl Editor {
 
     /// Starts with the newest version, and closes when the reviewed data was saved.
     fn follow(self) {
-        let Some(node) = self.current.get().filter(|_| self.is_open.get()) else { return };
+        let Some(node) = self.current.get().filter(|_| self.is_open.get()) else {
+            return;
+        };
         let is_known = |original: &Node| original.stat.mzxid == node.stat.mzxid;
-        if self.original.read_untracked().as_ref().is_some_and(is_known) {
+        if self
+            .original
+            .read_untracked()
+            .as_ref()
+            .is_some_and(is_known)
+        {
             return;
         }
         if self.reviewed.read_untracked().as_ref() == Some(&node.data.0) {
@@ -126,16 +144,23 @@ impl Editor {
     fn find_author(self, node: &Node) {
         self.author.set(None);
         let (path, previous) = (node.path.clone(), (node.stat.czxid, node.stat.version - 1));
-        let Some(route) = self.router.route_untracked() else { return };
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
         let filters = format!(
             "&kind=set_data&cluster={}&path={}",
             encode(&route.cluster, false),
             encode(path.as_str(), true)
         );
         spawn_local(async move {
-            let entries = api::audit(&filters, None, 20).await.map(|page| page.items).unwrap_or_default();
+            let entries = api::audit(&filters, None, 20)
+                .await
+                .map(|page| page.items)
+                .unwrap_or_default();
             let entry = entries.into_iter().find(|entry| {
-                let changed = entry.identity.map(|identity| (identity.czxid, identity.version));
+                let changed = entry
+                    .identity
+                    .map(|identity| (identity.czxid, identity.version));
                 changed == Some(previous)
                     && entry.path.as_deref() == Some(path.as_str())
                     && !matches!(entry.outcome.as_deref(), Some("refused" | "denied"))
@@ -146,10 +171,15 @@ impl Editor {
 
     fn review(self, reviews: Reviews) {
         let (current, result) = (self.current.read_untracked(), self.result.read_untracked());
-        let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else { return };
+        let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else {
+            return;
+        };
         self.reviewed.set(Some(data.clone()));
         let seen = expected_node(node);
-        let action = Action::SetData(SetData { target: seen.target(), data: Bytes(data.clone()) });
+        let action = Action::SetData(SetData {
+            target: seen.target(),
+            data: Bytes(data.clone()),
+        });
         reviews.start(node.path.clone(), action, Some(seen));
     }
 }
@@ -157,7 +187,15 @@ impl Editor {
 /// `load_rest` loads all data if the panel shows only the beginning.
 pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
     let permissions = expect_context::<Permissions>();
-    let path = move || editor.fetched.read().as_ref()?.as_ref().ok().map(|node| node.path.clone());
+    let path = move || {
+        editor
+            .fetched
+            .read()
+            .as_ref()?
+            .as_ref()
+            .ok()
+            .map(|node| node.path.clone())
+    };
     let disabled_reason = move || {
         let fetched = editor.fetched.read();
         let node = match fetched.as_ref() {
@@ -169,10 +207,15 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
         if !node.readable {
             return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
         }
-        if node.part_of.as_ref().is_some_and(|part| part.path != node.path) {
+        if node
+            .part_of
+            .as_ref()
+            .is_some_and(|part| part.path != node.path)
+        {
             return Some(text::MEMBER_NOT_EDITABLE.to_owned());
         }
-        let is_large = usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
+        let is_large =
+            usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
         is_large.then(|| text::TOO_LARGE_TO_EDIT.to_owned())
     };
     action_button(EDIT, path, path, disabled_reason, move |_| {
@@ -186,17 +229,34 @@ pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl I
     let unsaved = editor.router.unsaved;
     Effect::new(move || unsaved.set(editor.is_edited.get()));
     on_cleanup(move || unsaved.set(false));
-    when(move || editor.original.read().is_some(), move || editor_form(editor, is_deleted))
+    when(
+        move || editor.original.read().is_some(),
+        move || editor_form(editor, is_deleted),
+    )
 }
 
 fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
-    let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
+    let (cluster, reviews) = (
+        expect_context::<ClusterState>(),
+        expect_context::<Reviews>(),
+    );
     let field = NodeRef::<Textarea>::new();
     Effect::new(move || set_focus(field.get()));
     let disabled_reason = Memo::new(move |_| {
-        let deleted = is_deleted.get().then(|| "This znode was deleted.".to_owned());
-        let invalid = || editor.result.read().as_ref().err().map(|reason| (*reason).to_owned());
-        deleted.or_else(|| cluster.disabled_reason.get()).or_else(invalid)
+        let deleted = is_deleted
+            .get()
+            .then(|| "This znode was deleted.".to_owned());
+        let invalid = || {
+            editor
+                .result
+                .read()
+                .as_ref()
+                .err()
+                .map(|reason| (*reason).to_owned())
+        };
+        deleted
+            .or_else(|| cluster.disabled_reason.get())
+            .or_else(invalid)
     });
     let discard = move || {
         editor.close();
@@ -245,7 +305,10 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
 
 fn format_label(editor: Editor) -> AnyView {
     let original = editor.original.read();
-    let original = original.as_ref().map(|node| Draft::new(&node.data.0)).unwrap_or_default();
+    let original = original
+        .as_ref()
+        .map(|node| Draft::new(&node.data.0))
+        .unwrap_or_default();
     match editor.draft.read().format(&original) {
         Ok(name) => view! { <span class="chip" data-testid="editor-format">{name}</span> }.into_any(),
         Err(error) => view! {
@@ -259,9 +322,16 @@ fn format_label(editor: Editor) -> AnyView {
 fn file_button(draft: RwSignal<Draft>) -> impl IntoView {
     let input = NodeRef::<Input>::new();
     let load = move |_| {
-        let Some(file) = input.get_untracked().and_then(|input| input.files()?.get(0)) else { return };
+        let Some(file) = input
+            .get_untracked()
+            .and_then(|input| input.files()?.get(0))
+        else {
+            return;
+        };
         // One byte more shows that the file is too large.
-        let Ok(start) = file.slice_with_f64_and_f64(0.0, SetData::MAX_DATA as f64 + 1.0) else { return };
+        let Ok(start) = file.slice_with_f64_and_f64(0.0, SetData::MAX_DATA as f64 + 1.0) else {
+            return;
+        };
         spawn_local(async move {
             if let Ok(buffer) = JsFuture::from(start.array_buffer()).await {
                 let _ = draft.try_set(Draft::new(&js_sys::Uint8Array::new(&buffer).to_vec()));

@@ -15,7 +15,10 @@ const MAX_DEFAULT_ACLS: u64 = 10_000;
 
 pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
     let open = RwSignal::new(false);
-    let dialog = move || open.get().then(|| untrack(|| export_dialog(&path, move || open.set(false))));
+    let dialog = move || {
+        open.get()
+            .then(|| untrack(|| export_dialog(&path, move || open.set(false))))
+    };
     view! {
         <button type="button" class="button small" data-testid="export" on:click=move |_| open.set(true)>
             "Export…"
@@ -32,15 +35,32 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let size = move || {
         view.read(|list: &ChildList| {
             let znodes = list.descendants + 1;
-            let acls = if znodes > MAX_DEFAULT_ACLS { "without their ACLs" } else { "with their ACLs" };
-            format!("{}, {}, {acls}", text::many(znodes, "znode", "znodes"), format_size(list.subtree_bytes))
+            let acls = if znodes > MAX_DEFAULT_ACLS {
+                "without their ACLs"
+            } else {
+                "with their ACLs"
+            };
+            format!(
+                "{}, {}, {acls}",
+                text::many(znodes, "znode", "znodes"),
+                format_size(list.subtree_bytes)
+            )
         })
     };
     let url = api::export_url(&router.cluster(), path.as_str());
     let origin = window().location().origin().unwrap_or_default();
-    let has_tokens = user.session().is_some_and(|session| session.mode != AuthMode::None);
-    let token = if has_tokens { "-H \"Authorization: Bearer $TOKEN\" " } else { "" };
-    let command = format!("curl -fsSOJ {token}{}", shell_quote(&format!("{origin}{url}")));
+    let has_tokens = user
+        .session()
+        .is_some_and(|session| session.mode != AuthMode::None);
+    let token = if has_tokens {
+        "-H \"Authorization: Bearer $TOKEN\" "
+    } else {
+        ""
+    };
+    let command = format!(
+        "curl -fsSOJ {token}{}",
+        shell_quote(&format!("{origin}{url}"))
+    );
     let title = view! { <h2><span>"Export"</span> <span class="mono">{path_text(path.as_str())}</span></h2> };
     let content = view! {
         <div class="card sheet-form plain">

@@ -31,7 +31,8 @@ pub(super) fn values_section(
     Effect::new(move || {
         let exists = fetched.with(|fetched| matches!(fetched, Some(Ok(_))));
         let is_needed = exists || (is_deleted.get() && selected.get().is_some());
-        let (Some(route), path) = (router.route_untracked().filter(|_| is_needed), path.clone()) else {
+        let (Some(route), path) = (router.route_untracked().filter(|_| is_needed), path.clone())
+        else {
             return;
         };
         load(async move { Some(api::earlier_values(&route.cluster, &path).await) });
@@ -78,14 +79,17 @@ fn changes(
         .collect();
     // Each value with the one that it replaced.
     let is_selected = |pair: &[ZnodeValue]| {
-        selected.is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))
+        selected
+            .is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))
     };
     let is_missing = selected.is_some() && !all.windows(2).any(is_selected);
     if all.len() < 2 && !is_missing {
         return None;
     }
     let missing = is_missing.then(|| match error {
-        Some(error) if error.code() != Some(RefusalCode::NoNode) => text::as_sentence(&error.message()),
+        Some(error) if error.code() != Some(RefusalCode::NoNode) => {
+            text::as_sentence(&error.message())
+        }
         _ => text::CHANGE_NOT_KEPT.to_owned(),
     });
     let changes = all
@@ -100,7 +104,10 @@ fn changes(
         {changes}
         {has_more.then(|| footnote("Older changes are not shown."))}
     };
-    Some(view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }.into_any())
+    Some(
+        view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }
+            .into_any(),
+    )
 }
 
 fn current_value(node: &Node) -> ZnodeValue {
@@ -114,7 +121,12 @@ fn current_value(node: &Node) -> ZnodeValue {
 }
 
 /// The values of a deleted znode cannot be restored.
-fn change(node: Option<&Node>, before: &ZnodeValue, after: &ZnodeValue, is_selected: bool) -> AnyView {
+fn change(
+    node: Option<&Node>,
+    before: &ZnodeValue,
+    after: &ZnodeValue,
+    is_selected: bool,
+) -> AnyView {
     let missed = text::missed_versions(before.version, after.version);
     let (version, modified) = (after.version, after.modified);
     let opened = RwSignal::new(is_selected);
@@ -140,7 +152,9 @@ fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
     let known = incomplete.map(|value| value.data.0.len()).min();
     [before, after].map(|value| {
         let data = &value.data.0;
-        let Some(known) = known else { return data.clone() };
+        let Some(known) = known else {
+            return data.clone();
+        };
         let data = &data[..data.len().min(known)];
         truncated_text(data).map_or(data, str::as_bytes).to_vec()
     })
@@ -152,8 +166,17 @@ fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
     let (path, data, complete) = (node.path.clone(), value.data.clone(), value.complete);
     let znode = move || Some(path.clone());
     let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());
-    action_button(RESTORE_VALUE, znode.clone(), znode, disabled_reason, move |reviews| {
-        let action = Action::SetData(SetData { target: seen.target(), data: data.clone() });
-        reviews.start(seen.path.clone(), action, Some(seen.clone()));
-    })
+    action_button(
+        RESTORE_VALUE,
+        znode.clone(),
+        znode,
+        disabled_reason,
+        move |reviews| {
+            let action = Action::SetData(SetData {
+                target: seen.target(),
+                data: data.clone(),
+            });
+            reviews.start(seen.path.clone(), action, Some(seen.clone()));
+        },
+    )
 }

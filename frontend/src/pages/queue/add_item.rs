@@ -13,11 +13,21 @@ use crate::text;
 
 pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
     let open = move || context.put_dialog_open.set(true);
-    guarded_button("put-button", "Add test item…", move || context.action_disabled_reason("put"), open)
+    guarded_button(
+        "put-button",
+        "Add test item…",
+        move || context.action_disabled_reason("put"),
+        open,
+    )
 }
 
 pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
-    dynamic(move || context.put_dialog_open.get().then(|| untrack(|| put_form(context))))
+    dynamic(move || {
+        context
+            .put_dialog_open
+            .get()
+            .then(|| untrack(|| put_form(context)))
+    })
 }
 
 fn put_form(context: QueueContext) -> AnyView {
@@ -26,10 +36,17 @@ fn put_form(context: QueueContext) -> AnyView {
     let (data, base64) = (RwSignal::new(String::new()), RwSignal::new(false));
     let [priority, time, id]: [RwSignal<String>; 3] = Default::default();
     let (has_priority, has_time) = (context.supports_priorities(), context.supports_delays());
-    let has_id = context.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::Id);
+    let has_id = context
+        .queue
+        .read()
+        .as_ref()
+        .is_some_and(|queue| queue.kind == QueueKind::Id);
     let put = move || {
         let bytes = if base64.get() {
-            let draft = Draft { encoding: Encoding::Base64, text: data.get() };
+            let draft = Draft {
+                encoding: Encoding::Base64,
+                text: data.get(),
+            };
             Bytes(draft.data().ok_or("This is not valid base64.")?)
         } else {
             Bytes(data.get().into_bytes())
@@ -46,23 +63,30 @@ fn put_form(context: QueueContext) -> AnyView {
             return Err("Enter an ID.");
         }
         let not_before = time.with(|text| parse_local_time(text)).map(Due::At);
-        Ok(Put { queue: context.path.get_value(), data: bytes, priority, not_before, id })
+        Ok(Put {
+            queue: context.path.get_value(),
+            data: bytes,
+            priority,
+            not_before,
+            id,
+        })
     };
     let put = Memo::new(move |_| put().map_err(str::to_owned));
     let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
-    let field = |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {
-        view! {
-            <label>
-                <span>{label}</span>
-                <input
-                    type=kind
-                    autocomplete="off"
-                    data-testid=testid
-                    bind:value=value
-                />
-            </label>
-        }
-    };
+    let field =
+        |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {
+            view! {
+                <label>
+                    <span>{label}</span>
+                    <input
+                        type=kind
+                        autocomplete="off"
+                        data-testid=testid
+                        bind:value=value
+                    />
+                </label>
+            }
+        };
     let formats = vec![(false, "Text"), (true, "Base64")];
     let path = context.path.with_value(ToString::to_string);
     let content = view! {

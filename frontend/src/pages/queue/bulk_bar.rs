@@ -50,8 +50,10 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         })
     };
     // Keep the buttons while the numbers of the queue change.
-    let (is_dead_letter_queue, supports_delays) =
-        (Memo::new(move |_| context.is_dead_letter_queue()), Memo::new(move |_| context.supports_delays()));
+    let (is_dead_letter_queue, supports_delays) = (
+        Memo::new(move |_| context.is_dead_letter_queue()),
+        Memo::new(move |_| context.supports_delays()),
+    );
     // Clear the selection when the bulk action has started.
     let bulk_jobs = expect_context::<BulkJobs>();
     Effect::new(move |was_reviewing: Option<bool>| {
@@ -70,9 +72,18 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
             }
             .into_any();
         }
-        let tail = BulkAction::Requeue { priority: None, not_before: None };
-        let now = BulkAction::Requeue { priority: None, not_before: Some(Due::Now) };
-        let back = BulkAction::GiveBack { to: ReturnPosition::Same, force: false };
+        let tail = BulkAction::Requeue {
+            priority: None,
+            not_before: None,
+        };
+        let now = BulkAction::Requeue {
+            priority: None,
+            not_before: Some(Due::Now),
+        };
+        let back = BulkAction::GiveBack {
+            to: ReturnPosition::Same,
+            force: false,
+        };
         view! {
             {button(["bulk-requeue", "requeue", "Requeue…"], tail)}
             {supports_delays.get().then(|| button(["bulk-now", "requeue", "Make available now…"], now))}
@@ -107,18 +118,38 @@ fn bulk_button(
 ) -> impl IntoView {
     let (bulk_jobs, router) = (expect_context::<BulkJobs>(), expect_context::<Router>());
     let press = move || {
-        let Some(route) = router.route_untracked() else { return };
+        let Some(route) = router.route_untracked() else {
+            return;
+        };
         let queue = context.path.get_value();
         let select = if untrack(|| context.selection.is_all_selected()) {
             let q = Some(untrack(|| filter_text(router))).filter(|q| !q.is_empty());
             // Only taken items can be returned.
             let taken = matches!(action, BulkAction::GiveBack { .. }).then_some(true);
-            Selection::Queue(QueueFilter { queue: queue.clone(), q, taken })
+            Selection::Queue(QueueFilter {
+                queue: queue.clone(),
+                q,
+                taken,
+            })
         } else {
-            Selection::Items(SelectedItems { targets: context.selection.targets() })
+            Selection::Items(SelectedItems {
+                targets: context.selection.targets(),
+            })
         };
-        let request = BulkRequest { action: action.clone(), select };
-        bulk_jobs.review(BulkReview { cluster: route.cluster, subject: queue, request });
+        let request = BulkRequest {
+            action: action.clone(),
+            select,
+        };
+        bulk_jobs.review(BulkReview {
+            cluster: route.cluster,
+            subject: queue,
+            request,
+        });
     };
-    guarded_button(testid, label, move || context.action_disabled_reason(permission), press)
+    guarded_button(
+        testid,
+        label,
+        move || context.action_disabled_reason(permission),
+        press,
+    )
 }

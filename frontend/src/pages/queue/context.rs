@@ -40,7 +40,8 @@ impl QueueContext {
     }
 
     pub(crate) fn item(self, name: &str) -> Option<Item> {
-        let find = |detail: &QueueDetail| detail.items.iter().find(|item| item.name == name).cloned();
+        let find =
+            |detail: &QueueDetail| detail.items.iter().find(|item| item.name == name).cloned();
         self.view.read(find).flatten()
     }
 
@@ -56,7 +57,10 @@ impl QueueContext {
             })
         };
         Memo::new(move |before: Option<&Option<Item>>| match item.get() {
-            Some(item) if is_returning(Some(&item.name)) => Some(Item { taken_by: None, ..item }),
+            Some(item) if is_returning(Some(&item.name)) => Some(Item {
+                taken_by: None,
+                ..item
+            }),
             Some(item) => Some(item),
             None => before.cloned().flatten().filter(|_| is_returning(None)),
         })
@@ -65,28 +69,43 @@ impl QueueContext {
     pub(crate) fn visible_items(self, keys: Memo<Vec<String>>) -> Vec<Item> {
         let names: HashSet<String> = keys.with(|keys| keys.iter().cloned().collect());
         let visible = |detail: &QueueDetail| {
-            detail.items.iter().filter(|item| names.contains(&item.name)).cloned().collect()
+            detail
+                .items
+                .iter()
+                .filter(|item| names.contains(&item.name))
+                .cloned()
+                .collect()
         };
         self.view.read(visible).unwrap_or_default()
     }
 
     pub(crate) fn is_dead_letter_queue(self) -> bool {
-        self.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::DeadLetter)
+        self.queue
+            .read()
+            .as_ref()
+            .is_some_and(|queue| queue.kind == QueueKind::DeadLetter)
     }
 
     pub(crate) fn supports_priorities(self) -> bool {
-        let by_kind =
-            |queue: &Queue| queue.kind == QueueKind::Priority || queue.recipe.to_string().contains("kazoo");
-        let by_items = |detail: &QueueDetail| detail.items.iter().any(|item| item.priority.is_some());
+        let by_kind = |queue: &Queue| {
+            queue.kind == QueueKind::Priority || queue.recipe.to_string().contains("kazoo")
+        };
+        let by_items =
+            |detail: &QueueDetail| detail.items.iter().any(|item| item.priority.is_some());
         self.queue.read().as_ref().is_some_and(by_kind) || self.view.read(by_items) == Some(true)
     }
 
     pub(crate) fn supports_delays(self) -> bool {
-        self.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::Delay)
+        self.queue
+            .read()
+            .as_ref()
+            .is_some_and(|queue| queue.kind == QueueKind::Delay)
     }
 
     pub(crate) fn action_disabled_reason(self, permission: &str) -> Option<String> {
-        let common_reason = self.cluster.action_disabled_reason(self.path.read_value().as_str(), permission);
+        let common_reason = self
+            .cluster
+            .action_disabled_reason(self.path.read_value().as_str(), permission);
         common_reason.or_else(|| self.disabled_reason.get())
     }
 }
@@ -134,7 +153,10 @@ impl ItemSelection {
             return self.all.set(false);
         }
         let position = |wanted: &str| order.iter().position(|item| item.name == wanted);
-        let from = self.anchor.with_value(|anchor| anchor.as_deref().and_then(position)).filter(|_| range);
+        let from = self
+            .anchor
+            .with_value(|anchor| anchor.as_deref().and_then(position))
+            .filter(|_| range);
         let Some(to) = position(name) else {
             self.selected.update(|selected| drop(selected.remove(name)));
             return;
@@ -162,7 +184,11 @@ impl ItemSelection {
             if order.iter().all(|item| selected.contains_key(&item.name)) {
                 selected.clear();
             } else {
-                selected.extend(order.iter().map(|item| (item.name.clone(), expected_item(item).target())));
+                selected.extend(
+                    order
+                        .iter()
+                        .map(|item| (item.name.clone(), expected_item(item).target())),
+                );
             }
         });
     }

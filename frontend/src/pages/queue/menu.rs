@@ -30,7 +30,12 @@ pub(crate) fn menu_button(context: QueueContext, name: String) -> impl IntoView 
 }
 
 pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
-    dynamic(move || context.menu_item.get().map(|name| untrack(|| menu_dialog(context, name))))
+    dynamic(move || {
+        context
+            .menu_item
+            .get()
+            .map(|name| untrack(|| menu_dialog(context, name)))
+    })
 }
 
 /// Test ID, permission and label.
@@ -44,7 +49,12 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
     let refuse_taken = |item: &Item| item.taken_by.is_some().then_some(text::ITEM_TAKEN);
     let refuse_not_taken = move |item: &Item| match item.taken_by {
         Some(_) => None,
-        None if context.queue.read().as_ref().is_some_and(|queue| queue.in_flight.is_none()) => {
+        None if context
+            .queue
+            .read()
+            .as_ref()
+            .is_some_and(|queue| queue.in_flight.is_none()) =>
+        {
             Some("Consumers of this queue do not record which items they take.")
         }
         None => Some("No consumer has taken this item."),
@@ -59,11 +69,17 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
         .into_any()
     } else {
         let change = |entry: MenuEntry, action: fn(Target) -> Action| {
-            item_choice(context, actionable, entry, refuse_taken, move |target| Some(action(target)))
+            item_choice(context, actionable, entry, refuse_taken, move |target| {
+                Some(action(target))
+            })
         };
         let give_back = |entry: MenuEntry, to: ReturnPosition| {
             item_choice(context, item, entry, refuse_not_taken, move |target| {
-                Some(Action::GiveBack(GiveBack { target, to, force: false }))
+                Some(Action::GiveBack(GiveBack {
+                    target,
+                    to,
+                    force: false,
+                }))
             })
         };
         view! {
@@ -88,7 +104,13 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
             <div class="item-choices">{body}</div>
         </div>
     };
-    modal("ask", "All actions on this item", "item-menu", close, content)
+    modal(
+        "ask",
+        "All actions on this item",
+        "item-menu",
+        close,
+        content,
+    )
 }
 
 fn item_choice(
@@ -102,12 +124,18 @@ fn item_choice(
     let disabled_reason = Memo::new(move |_| {
         context.action_disabled_reason(permission).or_else(|| {
             let item = item.read();
-            item.as_ref().map_or(Some(text::ITEM_GONE), &item_reason).map(str::to_owned)
+            item.as_ref()
+                .map_or(Some(text::ITEM_GONE), &item_reason)
+                .map(str::to_owned)
         })
     });
     let press = move || {
-        let Some(seen) = item.get_untracked().as_ref().map(expected_item) else { return };
-        let Some(action) = action(seen.target()) else { return };
+        let Some(seen) = item.get_untracked().as_ref().map(expected_item) else {
+            return;
+        };
+        let Some(action) = action(seen.target()) else {
+            return;
+        };
         context.menu_item.set(None);
         reviews.start_next(context.path.get_value(), action, Some(seen));
     };
@@ -115,8 +143,15 @@ fn item_choice(
 }
 
 fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
-    let current = item.read_untracked().as_ref().and_then(|item| item.priority);
-    let typed = RwSignal::new(current.map(|current| current.to_string()).unwrap_or_default());
+    let current = item
+        .read_untracked()
+        .as_ref()
+        .and_then(|item| item.priority);
+    let typed = RwSignal::new(
+        current
+            .map(|current| current.to_string())
+            .unwrap_or_default(),
+    );
     let number = move || typed.read().trim().parse::<i32>().ok();
     let item_reason = move |item: &Item| {
         if !context.supports_priorities() {
@@ -166,7 +201,12 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
     };
     let now_entry = ["item-now", "requeue", "Make available now…"];
     let time_entry = ["item-time", "requeue", "Delay until this time…"];
-    let due = |target: Target, due| Some(Action::Requeue(Requeue { not_before: Some(due), ..target.into() }));
+    let due = |target: Target, due| {
+        Some(Action::Requeue(Requeue {
+            not_before: Some(due),
+            ..target.into()
+        }))
+    };
     let with_time = context.supports_delays().then(|| {
         view! {
             <div class="item-with">

@@ -15,25 +15,37 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || dialogs.set(None);
     let (name, data) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
-    let (mode, lifetime) = (RwSignal::new(CreateMode::Persistent), RwSignal::new("1h".to_owned()));
+    let (mode, lifetime) = (
+        RwSignal::new(CreateMode::Persistent),
+        RwSignal::new("1h".to_owned()),
+    );
     let shown_path = parent.clone();
     let request = move || {
         let name = name.read();
         if name.trim().is_empty() {
             return Err("Enter a name.".to_owned());
         }
-        let path = ZnodePath::parse(&join_path(&parent, name.trim())).map_err(|error| error.to_string())?;
+        let path = ZnodePath::parse(&join_path(&parent, name.trim()))
+            .map_err(|error| error.to_string())?;
         let mode = match mode.get() {
             CreateMode::Ttl(_) => {
-                let lifetime = parse_duration(&lifetime.read()).filter(|ms| *ms <= CreateMode::MAX_TTL_MS);
-                CreateMode::Ttl(lifetime.ok_or("Enter a time to live, for example 30m, 12h or 7d.")?)
+                let lifetime =
+                    parse_duration(&lifetime.read()).filter(|ms| *ms <= CreateMode::MAX_TTL_MS);
+                CreateMode::Ttl(
+                    lifetime.ok_or("Enter a time to live, for example 30m, 12h or 7d.")?,
+                )
             }
             mode => mode,
         };
-        Ok(Create { path, data: Bytes(data.read().clone().into_bytes()), mode })
+        Ok(Create {
+            path,
+            data: Bytes(data.read().clone().into_bytes()),
+            mode,
+        })
     };
     let request = Memo::new(move |_| request());
-    let review = move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
+    let review =
+        move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
     let field = NodeRef::<Input>::new();
     focus_field_on_mount(field);
     let modes = vec![
@@ -46,7 +58,9 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         CreateMode::Persistent => "It exists until it is deleted.",
         CreateMode::Sequential => "ZooKeeper appends a number to its name.",
         CreateMode::Container => "ZooKeeper deletes it after its last child.",
-        CreateMode::Ttl(_) => "ZooKeeper deletes it if it has no children and has not changed for this time.",
+        CreateMode::Ttl(_) => {
+            "ZooKeeper deletes it if it has no children and has not changed for this time."
+        }
     };
     let lifetime_field = move || {
         matches!(mode.get(), CreateMode::Ttl(_)).then(|| {
@@ -80,5 +94,13 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
         </label>
     };
-    input_dialog("New znode", "create", shown_path, request, review, close, content)
+    input_dialog(
+        "New znode",
+        "create",
+        shown_path,
+        request,
+        review,
+        close,
+        content,
+    )
 }

@@ -38,7 +38,11 @@ struct Window {
 
 impl Listing {
     fn query_of(&self, path: &str) -> &str {
-        if self.filtered.as_deref() == Some(path) { &self.query } else { "" }
+        if self.filtered.as_deref() == Some(path) {
+            &self.query
+        } else {
+            ""
+        }
     }
 }
 
@@ -53,14 +57,18 @@ impl OpenDirectories {
         Effect::new(move || directories.swap_loaded_windows());
         on_cleanup(move || {
             let windows = directories.windows.try_get_untracked().unwrap_or_default();
-            windows.into_values().for_each(|window| directories.unsubscribe(window));
+            windows
+                .into_values()
+                .for_each(|window| directories.unsubscribe(window));
         });
         directories
     }
 
     /// Opens a directory, or loads another part of it.
     pub(super) fn load(self, path: &str, start: usize, around: Option<&str>) {
-        let Ok(parent) = ZnodePath::parse(path) else { return };
+        let Ok(parent) = ZnodePath::parse(path) else {
+            return;
+        };
         let range = self.listing.with_untracked(|listing| ChildRange {
             query: listing.query_of(path).to_owned(),
             sort: listing.sort,
@@ -68,12 +76,19 @@ impl OpenDirectories {
             around: around.map(str::to_owned),
             ..ChildRange::first(parent, WINDOW_SIZE)
         });
-        let next =
-            self.cluster.with_value(|cluster| self.stream.subscribe(cluster, View::Children(range), None));
+        let next = self
+            .cluster
+            .with_value(|cluster| self.stream.subscribe(cluster, View::Children(range), None));
         let mut replaced = None;
         self.windows.update(|windows| match windows.get_mut(path) {
             Some(window) => replaced = window.next.replace(next),
-            None => drop(windows.insert(path.to_owned(), Window { shown: next, next: None })),
+            None => drop(windows.insert(
+                path.to_owned(),
+                Window {
+                    shown: next,
+                    next: None,
+                },
+            )),
         });
         if let Some(replaced) = replaced {
             self.stream.unsubscribe(replaced);
@@ -92,13 +107,16 @@ impl OpenDirectories {
     /// Whether the row of a znode is loaded, or may still arrive with a requested window.
     pub(super) fn expects(self, path: &str) -> bool {
         ZnodePath::parse(path).is_ok()
-            && steps_to(path)
-                .all(|(directory, child)| self.is_loading(&directory) || self.child(&child).is_some())
+            && steps_to(path).all(|(directory, child)| {
+                self.is_loading(&directory) || self.child(&child).is_some()
+            })
     }
 
     fn is_loading(self, path: &str) -> bool {
         match self.windows.read().get(path) {
-            Some(Window { next: Some(next), .. }) => self.stream.refusal(*next).is_none(),
+            Some(Window {
+                next: Some(next), ..
+            }) => self.stream.refusal(*next).is_none(),
             Some(Window { shown, .. }) => !self.stream.is_answered(*shown),
             None => false,
         }
@@ -108,7 +126,9 @@ impl OpenDirectories {
         let prefix = format!("{path}/");
         let is_closed = |other: &str| other == path || other.starts_with(&prefix) || path == "/";
         self.windows.update(|windows| {
-            windows.extract_if(|other, _| is_closed(other)).for_each(|(_, window)| self.unsubscribe(window));
+            windows
+                .extract_if(|other, _| is_closed(other))
+                .for_each(|(_, window)| self.unsubscribe(window));
         });
     }
 
@@ -132,11 +152,21 @@ impl OpenDirectories {
 
     /// Loads another part of a directory if these children are not loaded.
     pub(super) fn follow(self, path: &str, visible: &Range<usize>) {
-        if self.windows.read().get(path).is_none_or(|window| window.next.is_some()) {
+        if self
+            .windows
+            .read()
+            .get(path)
+            .is_none_or(|window| window.next.is_some())
+        {
             return;
         }
         let start = self.with(path, |list| {
-            next_window_start(visible, list.start as usize, WINDOW_SIZE as usize, list.total as usize)
+            next_window_start(
+                visible,
+                list.start as usize,
+                WINDOW_SIZE as usize,
+                list.total as usize,
+            )
         });
         if let Some(start) = start.flatten() {
             self.load(path, start, None);
@@ -149,14 +179,18 @@ impl OpenDirectories {
 
     pub(super) fn with<T>(self, path: &str, read: impl FnOnce(&ChildList) -> T) -> Option<T> {
         let shown = self.windows.read().get(path).map(|window| window.shown)?;
-        self.stream.with(shown, |content| content.and_then(ChildList::of).map(read))
+        self.stream
+            .with(shown, |content| content.and_then(ChildList::of).map(read))
     }
 
     /// The data of a znode, if it is loaded.
     pub(super) fn child(self, path: &str) -> Option<Child> {
         let name = path.rsplit('/').next();
         self.with(parent_path(path)?, |list| {
-            list.rows.iter().find(|child| Some(child.name.as_str()) == name).cloned()
+            list.rows
+                .iter()
+                .find(|child| Some(child.name.as_str()) == name)
+                .cloned()
         })?
     }
 
@@ -166,7 +200,9 @@ impl OpenDirectories {
     }
 
     pub(super) fn rows(self) -> TreeRows {
-        let paths: Vec<String> = self.windows.with(|windows| windows.keys().cloned().collect());
+        let paths: Vec<String> = self
+            .windows
+            .with(|windows| windows.keys().cloned().collect());
         let directory = |path: String| {
             let loaded = self.with(&path, |list| Directory {
                 total: list.total as usize,
@@ -179,13 +215,18 @@ impl OpenDirectories {
     }
 
     fn swap_loaded_windows(self) {
-        let is_loaded = |window: &Window| window.next.is_some_and(|next| self.stream.has_content(next));
+        let is_loaded = |window: &Window| {
+            window
+                .next
+                .is_some_and(|next| self.stream.has_content(next))
+        };
         if !self.windows.with(|windows| windows.values().any(is_loaded)) {
             return;
         }
         for window in self.windows.write().values_mut() {
             if let Some(next) = window.next.take_if(|next| self.stream.has_content(*next)) {
-                self.stream.unsubscribe(std::mem::replace(&mut window.shown, next));
+                self.stream
+                    .unsubscribe(std::mem::replace(&mut window.shown, next));
             }
         }
     }
@@ -201,6 +242,10 @@ impl OpenDirectories {
 /// Each ancestor of a znode with its child on the way there, from the root down.
 fn steps_to(path: &str) -> impl Iterator<Item = (String, String)> {
     let directories = ancestors(path);
-    let children = directories.clone().into_iter().skip(1).chain([path.to_owned()]);
+    let children = directories
+        .clone()
+        .into_iter()
+        .skip(1)
+        .chain([path.to_owned()]);
     directories.into_iter().zip(children)
 }

@@ -33,25 +33,34 @@ pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> 
 pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let cluster = expect_context::<ClusterState>();
-    let Ok(znode) = ZnodePath::parse(&path) else { return ().into_any() };
-    let view = use_view(move || View::Node { path: znode.clone() });
+    let Ok(znode) = ZnodePath::parse(&path) else {
+        return ().into_any();
+    };
+    let view = use_view(move || View::Node {
+        path: znode.clone(),
+    });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
     let title = view! { <h2 class="mono">{path_text(&path)}</h2> };
     let path = StoredValue::new(path);
     let close = move || dialogs.set(None);
 
-    let disabled_reason = move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
-        Memo::new(move |_| {
-            let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
-            let own_reason = || match &*node.read() {
-                Some(node) => own_reason(node),
-                None if view.is_ready() => Some("This znode does not exist."),
-                None => Some("Loading…"),
-            };
-            common_reason.or_else(|| own_reason().map(str::to_owned))
-        })
+    let disabled_reason =
+        move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
+            Memo::new(move |_| {
+                let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
+                let own_reason = || match &*node.read() {
+                    Some(node) => own_reason(node),
+                    None if view.is_ready() => Some("This znode does not exist."),
+                    None => Some("Loading…"),
+                };
+                common_reason.or_else(|| own_reason().map(str::to_owned))
+            })
+        };
+    let ephemeral = |node: &Node| {
+        node.stat
+            .owner()
+            .map(|_| "Ephemeral znodes cannot have children.")
     };
-    let ephemeral = |node: &Node| node.stat.owner().map(|_| "Ephemeral znodes cannot have children.");
     let has_children = |node: &Node| (node.stat.num_children > 0).then_some("It has children.");
     let is_empty = |node: &Node| (node.stat.num_children == 0).then_some("It has no children.");
     let create = move || {
@@ -60,7 +69,9 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         after_dialog_closes(move || dialogs.set(Some(TreeDialog::Create(parent))));
     };
     let export = move || {
-        let Ok(path) = ZnodePath::parse(&path.read_value()) else { return };
+        let Ok(path) = ZnodePath::parse(&path.read_value()) else {
+            return;
+        };
         close();
         after_dialog_closes(move || dialogs.set(Some(TreeDialog::Export(path))));
     };
@@ -72,7 +83,9 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     };
     let review = move |action: fn(Target) -> Action| {
         move || {
-            let Some(seen) = node.read_untracked().as_ref().map(expected_node) else { return };
+            let Some(seen) = node.read_untracked().as_ref().map(expected_node) else {
+                return;
+            };
             close();
             reviews.start_next(seen.path.clone(), action(seen.target()), Some(seen));
         }

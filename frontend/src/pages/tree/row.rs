@@ -16,9 +16,20 @@ use crate::text;
 /// `index` is its position in the list.
 pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
-    let TreeState { directories, selected, dialogs, .. } = tree;
+    let TreeState {
+        directories,
+        selected,
+        dialogs,
+        ..
+    } = tree;
     let path = StoredValue::new(key.clone());
-    let tabindex = move || if *tree.tab_stop.read() == *path.read_value() { "0" } else { "-1" };
+    let tabindex = move || {
+        if *tree.tab_stop.read() == *path.read_value() {
+            "0"
+        } else {
+            "-1"
+        }
+    };
     if key.contains('\0') {
         return view! {
             <div class="row" role="treeitem" aria-busy="true" aria-label="Loading" tabindex=tabindex data-row="">
@@ -28,26 +39,44 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         .into_any();
     }
     let depth = ancestors(&key).len();
-    let name = key.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or("/").to_owned();
+    let name = key
+        .rsplit('/')
+        .next()
+        .filter(|name| !name.is_empty())
+        .unwrap_or("/")
+        .to_owned();
     let position = Memo::new(move |_| {
         let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
-        row.map(|row| (row.index + 1, row.siblings)).unwrap_or_default()
+        row.map(|row| (row.index + 1, row.siblings))
+            .unwrap_or_default()
     });
     let child = latest(move || directories.child(&path.read_value()));
     let is_open = Memo::new(move |_| directories.is_open(&path.read_value()));
     let has_children = Memo::new(move |_| {
-        depth == 0 || is_open.get() || child.read().as_ref().is_some_and(|child| child.num_children > 0)
+        depth == 0
+            || is_open.get()
+            || child
+                .read()
+                .as_ref()
+                .is_some_and(|child| child.num_children > 0)
     });
     let is_chosen = Memo::new(move |_| selected.read().as_ref() == Some(&*path.read_value()));
     // The sizes of directories change constantly.
     let own_state = Memo::new(move |_| {
-        child.read().as_ref().map(|child| (child.czxid, child.version, child.num_children))
+        child
+            .read()
+            .as_ref()
+            .map(|child| (child.czxid, child.version, child.num_children))
     });
     let highlight = highlight_class(move || own_state.track());
 
     let toggle = move || {
         let path = path.get_value();
-        if is_open.get_untracked() { directories.close(&path) } else { directories.load(&path, 0, None) }
+        if is_open.get_untracked() {
+            directories.close(&path)
+        } else {
+            directories.load(&path, 0, None)
+        }
     };
     let choose = move || router.open_beside(Page::Tree(Some(path.get_value())));
     let open_menu = move || {
@@ -63,7 +92,9 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             "ArrowRight" if !is_expanded && can_expand => toggle(),
             "ArrowRight" if is_expanded => focus_beside(&event, true),
             "ArrowLeft" if is_expanded => toggle(),
-            "ArrowLeft" => tree.focus.set(parent_path(&path.read_value()).map(str::to_owned)),
+            "ArrowLeft" => tree
+                .focus
+                .set(parent_path(&path.read_value()).map(str::to_owned)),
             "Home" => tree.focus.set(Some("/".to_owned())),
             "Enter" | " " => choose(),
             "ContextMenu" => open_menu(),
@@ -129,12 +160,18 @@ fn sizes(child: &Child) -> AnyView {
 }
 
 fn focus_beside(event: &web_sys::KeyboardEvent, forward: bool) {
-    set_focus(event.current_target().and_then(|row| sibling(row.dyn_ref()?, forward)));
+    set_focus(
+        event
+            .current_target()
+            .and_then(|row| sibling(row.dyn_ref()?, forward)),
+    );
 }
 
 /// Returns whether the row is rendered.
 pub(super) fn focus_row(path: &str) -> bool {
-    let Ok(rows) = document().query_selector_all("[role=treeitem]") else { return false };
+    let Ok(rows) = document().query_selector_all("[role=treeitem]") else {
+        return false;
+    };
     let row = (0..rows.length())
         .filter_map(|index| rows.item(index)?.dyn_into::<web_sys::HtmlElement>().ok())
         .find(|row| row.get_attribute("data-path").as_deref() == Some(path));

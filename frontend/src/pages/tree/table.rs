@@ -11,7 +11,8 @@ use crate::components::{
 use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size, or_unknown};
 use crate::lists::join_path;
 use crate::pages::list::{
-    Column, FIRST_ROWS, Row, cells, column_titles, grid, load_more_rows, row_attributes, truncated_note,
+    Column, FIRST_ROWS, Row, cells, column_titles, grid, load_more_rows, row_attributes,
+    truncated_note,
 };
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -21,19 +22,30 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     Column::new("c-name fill mono", "Name", |child| {
         text_of(child, |child| escape_invisible(&child.name)).into_any()
     }),
-    Column::new("c-value fill mono soft", "Value", |child| text_of(child, value).into_any()),
+    Column::new("c-value fill mono soft", "Value", |child| {
+        text_of(child, value).into_any()
+    }),
     Column::new("c-size right num", "Size", |child: Row<Child>| {
-        text_of(child, |child| or_unknown(child.has_stat().then(|| format_size(child.subtree_bytes))))
-            .into_any()
+        text_of(child, |child| {
+            or_unknown(child.has_stat().then(|| format_size(child.subtree_bytes)))
+        })
+        .into_any()
     })
     .hint("With everything below it"),
     Column::new("c-version right num", "Version", |child: Row<Child>| {
-        highlighted(child, |child| or_unknown(child.has_stat().then(|| child.version.to_string())))
+        highlighted(child, |child| {
+            or_unknown(child.has_stat().then(|| child.version.to_string()))
+        })
     })
     .narrow("version ", ""),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {
-        let changed =
-            move || child.read().as_ref().filter(|child| child.has_stat()).map(|child| child.modified);
+        let changed = move || {
+            child
+                .read()
+                .as_ref()
+                .filter(|child| child.has_stat())
+                .map(|child| child.modified)
+        };
         view! { {elapsed(changed)} {dynamic(move || changed().map(|_| " ago"))} }.into_any()
     }),
 ];
@@ -54,11 +66,20 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let view = use_view(move || {
         let query = router.query("q").trim().to_owned();
         let first = ChildRange::first(parent.clone(), limit.get());
-        let range = ChildRange { query, sort: sort.get(), values: true, ..first };
+        let range = ChildRange {
+            query,
+            sort: sort.get(),
+            values: true,
+            ..first
+        };
         View::Children(range)
     });
-    let names = view
-        .select(move |list: &ChildList| list.rows.iter().map(|child| child.name.clone()).collect::<Vec<_>>());
+    let names = view.select(move |list: &ChildList| {
+        list.rows
+            .iter()
+            .map(|child| child.name.clone())
+            .collect::<Vec<_>>()
+    });
     let total = view.select(|list: &ChildList| list.total);
     let has_children =
         view.select(move |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0));
@@ -69,7 +90,8 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
 
     let row = move |name: String, index: Signal<usize>| {
         let path = join_path(&parent_path, &name);
-        let find = move |list: &ChildList| list.rows.iter().find(|child| child.name == name).cloned();
+        let find =
+            move |list: &ChildList| list.rows.iter().find(|child| child.name == name).cloned();
         let child = latest(move || view.read(&find).flatten());
         let page = StoredValue::new(Page::Tree(Some(path.clone())));
         let open = move || router.open_beside(page.get_value());
@@ -88,10 +110,22 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     };
     let truncated = move || truncated_note(count.get(), total.get());
     let table = move || {
-        let rows = grid(handle, "t-children", "Children", column_titles(COLUMNS), ordered, row.clone());
+        let rows = grid(
+            handle,
+            "t-children",
+            "Children",
+            column_titles(COLUMNS),
+            ordered,
+            row.clone(),
+        );
         view! { {rows_box("", count, rows)} {dynamic(truncated)} }
     };
-    let content =
-        move || section("Children", view! { <span class="quiet num">{dynamic(sizes)}</span> }, table());
+    let content = move || {
+        section(
+            "Children",
+            view! { <span class="quiet num">{dynamic(sizes)}</span> },
+            table(),
+        )
+    };
     when(move || has_children.get(), content).into_any()
 }

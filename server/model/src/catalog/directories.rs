@@ -28,12 +28,17 @@ impl Directories {
 
     pub(super) fn update(&mut self, before: &Tree, after: &Tree, differences: &[Difference]) {
         let paths = differences.iter().map(|difference| &difference.path);
-        let touched: BTreeSet<ZnodePath> =
-            paths.flat_map(|path| [Some(path.clone()), path.parent()]).flatten().collect();
+        let touched: BTreeSet<ZnodePath> = paths
+            .flat_map(|path| [Some(path.clone()), path.parent()])
+            .flatten()
+            .collect();
         for path in &touched {
             let new = after.get(path);
             self.update_findings(path, new);
-            let (old, new) = (before.get(path).is_some_and(is_left_over), new.is_some_and(is_left_over));
+            let (old, new) = (
+                before.get(path).is_some_and(is_left_over),
+                new.is_some_and(is_left_over),
+            );
             if old != new {
                 self.update_left_over(path, new);
             }
@@ -41,12 +46,18 @@ impl Directories {
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = (&ZnodePath, &Finding)> {
-        self.findings.iter().flat_map(|(path, found)| found.iter().map(move |finding| (path, finding)))
+        self.findings
+            .iter()
+            .flat_map(|(path, found)| found.iter().map(move |finding| (path, finding)))
     }
 
     fn update_findings(&mut self, path: &ZnodePath, znode: Option<&Znode>) {
         let found = znode.map(|znode| of_directory(path, znode));
-        store(&mut self.findings, path, found.filter(|found| !found.is_empty()));
+        store(
+            &mut self.findings,
+            path,
+            found.filter(|found| !found.is_empty()),
+        );
     }
 
     fn update_left_over(&mut self, path: &ZnodePath, add: bool) {
@@ -59,5 +70,8 @@ impl Directories {
 /// Whether a znode has lost all its children. Some libraries never delete the directory of an unused lock.
 pub(crate) fn is_left_over(znode: &Znode) -> bool {
     let stat = znode.stat();
-    stat.owner().is_none() && znode.readable() && znode.child_count() == 0 && stat.children_created() > 0
+    stat.owner().is_none()
+        && znode.readable()
+        && znode.child_count() == 0
+        && stat.children_created() > 0
 }

@@ -16,15 +16,27 @@ pub(crate) struct EphemeralIndex {
 impl EphemeralIndex {
     /// Adds a znode if it is ephemeral.
     pub(super) fn add(&mut self, path: &ZnodePath, znode: &Znode) {
-        let Some(session) = znode.stat().owner() else { return };
-        if self.znodes.insert((session, znode.stat().ctime, path.clone())).is_none() {
+        let Some(session) = znode.stat().owner() else {
+            return;
+        };
+        if self
+            .znodes
+            .insert((session, znode.stat().ctime, path.clone()))
+            .is_none()
+        {
             count(&mut self.counts, &session, true);
         }
     }
 
     fn remove(&mut self, path: &ZnodePath, znode: &Znode) {
-        let Some(session) = znode.stat().owner() else { return };
-        if self.znodes.remove(&(session, znode.stat().ctime, path.clone())).is_some() {
+        let Some(session) = znode.stat().owner() else {
+            return;
+        };
+        if self
+            .znodes
+            .remove(&(session, znode.stat().ctime, path.clone()))
+            .is_some()
+        {
             count(&mut self.counts, &session, false);
         }
     }
@@ -52,9 +64,15 @@ impl EphemeralIndex {
     }
 
     /// The ephemeral znodes of a session with the time of their creation, the oldest first.
-    pub(crate) fn owned_by(&self, session: SessionId) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
+    pub(crate) fn owned_by(
+        &self,
+        session: SessionId,
+    ) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
         let lower_bound = (session, Timestamp(i64::MIN), ZnodePath::root());
-        let own = self.znodes.range(lower_bound..).take_while(move |(owner, ..)| *owner == session);
+        let own = self
+            .znodes
+            .range(lower_bound..)
+            .take_while(move |(owner, ..)| *owner == session);
         own.map(|(_, created, path)| (*created, path))
     }
 }

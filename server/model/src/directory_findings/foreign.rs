@@ -10,7 +10,8 @@ use crate::members::{Directory, MemberKind, Members, Position};
 pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Option<Finding> {
     let kinds = rule.member_kinds(directory);
     let (count, name) = directory.foreign_children(&kinds)?;
-    let (severity, name, sentence) = if let Some((first, library)) = false_holder(directory, &kinds) {
+    let (severity, name, sentence) = if let Some((first, library)) = false_holder(directory, &kinds)
+    {
         let sentence = format!(
             "{first} is not a contender, but {library} takes it for the holder, because it sorts first. No client can acquire this lock \
              until you delete that znode."
@@ -18,10 +19,23 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         (Severity::Critical, Some(first), sentence)
     } else {
         let (severity, consequence) = consequence(*kinds.first()?);
-        (severity, name, describe_foreign(count, name, "contender", consequence))
+        (
+            severity,
+            name,
+            describe_foreign(count, name, "contender", consequence),
+        )
     };
-    let members = name.and_then(|name| directory.path.child(name).ok()).into_iter().collect();
-    Some(lock_finding(directory.path, "foreign_child", severity, sentence, members))
+    let members = name
+        .and_then(|name| directory.path.child(name).ok())
+        .into_iter()
+        .collect();
+    Some(lock_finding(
+        directory.path,
+        "foreign_child",
+        severity,
+        sentence,
+        members,
+    ))
 }
 
 /// A foreign child that would block the next contender after a release, or a contender of another library that sorts before the holder.
@@ -32,23 +46,34 @@ pub(crate) fn blocking_child<'a>(directory: &Directory<'a>, rule: &HolderRule) -
         // The declaration says which children count.
         kind if kind.is_declared() => None,
         MemberKind::GoLock => Some(name.unwrap_or("a child that no contender created")),
-        _ => false_holder(directory, &kinds).map(|(name, _)| name).or_else(|| {
-            let holder = first_contender(directory, &kinds)?;
-            let mut others = directory.other_members(&kinds).filter_map(Members::first);
-            others.find(|other| other.sequence <= holder.sequence).map(|other| &*other.name)
-        }),
+        _ => false_holder(directory, &kinds)
+            .map(|(name, _)| name)
+            .or_else(|| {
+                let holder = first_contender(directory, &kinds)?;
+                let mut others = directory.other_members(&kinds).filter_map(Members::first);
+                others
+                    .find(|other| other.sequence <= holder.sequence)
+                    .map(|other| &*other.name)
+            }),
     }
 }
 
 /// A foreign child that the lock's library sorts before the first contender, and the name of that library.
-fn false_holder<'a>(directory: &Directory<'a>, kinds: &[MemberKind]) -> Option<(&'a str, &'static str)> {
+fn false_holder<'a>(
+    directory: &Directory<'a>,
+    kinds: &[MemberKind],
+) -> Option<(&'a str, &'static str)> {
     let holder = first_contender(directory, kinds)?;
     let by_text_after = |separators: &[&str]| {
         let holder_key = sort_key(&holder.name, separators);
-        directory.foreign_names(kinds).find(|name| sort_key(name, separators) < holder_key)
+        directory
+            .foreign_names(kinds)
+            .find(|name| sort_key(name, separators) < holder_key)
     };
     let has_lower_number = |name: &&str| {
-        let number = name.rsplit_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
+        let number = name
+            .rsplit_once('-')
+            .and_then(|(_, number)| number.parse::<i32>().ok());
         number.is_some_and(|number| number < holder.sequence)
     };
     Some(match kinds.first()? {
@@ -57,7 +82,10 @@ fn false_holder<'a>(directory: &Directory<'a>, kinds: &[MemberKind]) -> Option<(
         MemberKind::CuratorLatch => (by_text_after(&["latch-"])?, "Curator"),
         MemberKind::NativeLock => (by_text_after(&["-"])?, "zoo_lock"),
         // Children without a number sort last.
-        MemberKind::ApacheLock => (directory.foreign_names(kinds).find(has_lower_number)?, "WriteLock"),
+        MemberKind::ApacheLock => (
+            directory.foreign_names(kinds).find(has_lower_number)?,
+            "WriteLock",
+        ),
         _ => return None,
     })
 }
@@ -69,9 +97,10 @@ fn consequence(contenders: MemberKind) -> (Severity, &'static str) {
         | MemberKind::CuratorReadWrite
         | MemberKind::CuratorLatch
         | MemberKind::NativeLock
-        | MemberKind::ApacheLock => {
-            (Severity::Info, "It sorts after the contenders, so the lock still works.")
-        }
+        | MemberKind::ApacheLock => (
+            Severity::Info,
+            "It sorts after the contenders, so the lock still works.",
+        ),
         MemberKind::GoLock => (
             Severity::Critical,
             "go-zookeeper expects a number at the end of every name. Without one, its Lock() fails and leaves its own znode behind. \
@@ -87,15 +116,24 @@ fn consequence(contenders: MemberKind) -> (Severity, &'static str) {
             "kazoo counts every child as a lease, so fewer clients than allowed can hold the semaphore. Delete the child.",
         ),
         kind if kind.is_declared() => (Severity::Info, NOT_DECLARED),
-        _ => (Severity::Info, "It is not known how this library treats it."),
+        _ => (
+            Severity::Info,
+            "It is not known how this library treats it.",
+        ),
     }
 }
 
 fn first_contender<'a>(directory: &Directory<'a>, kinds: &[MemberKind]) -> Option<&'a Position> {
-    kinds.iter().filter_map(|kind| directory.members(*kind)?.first()).min()
+    kinds
+        .iter()
+        .filter_map(|kind| directory.members(*kind)?.first())
+        .min()
 }
 
 /// The text after the last occurrence of the first separator that a name contains, or else the whole name.
 fn sort_key<'a>(name: &'a str, separators: &[&str]) -> &'a str {
-    separators.iter().find_map(|separator| name.rsplit_once(separator)).map_or(name, |(_, rest)| rest)
+    separators
+        .iter()
+        .find_map(|separator| name.rsplit_once(separator))
+        .map_or(name, |(_, rest)| rest)
 }

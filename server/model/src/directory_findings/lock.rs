@@ -14,8 +14,13 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
     if *rule == HolderRule::KazooSemaphore {
         return found;
     }
-    for members in rule.member_kinds(directory).iter().filter_map(|kind| directory.members(*kind)) {
-        let own = self_wait(directory, rule, members).or_else(|| leaked_waiter(directory, rule, members));
+    for members in rule
+        .member_kinds(directory)
+        .iter()
+        .filter_map(|kind| directory.members(*kind))
+    {
+        let own =
+            self_wait(directory, rule, members).or_else(|| leaked_waiter(directory, rule, members));
         found.extend(own);
         found.extend(persistent_contender(directory, rule, members));
     }
@@ -31,14 +36,25 @@ fn kazoo_object(name: &str) -> Option<&str> {
 /// A holder whose session waits for the same lock.
 fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
     const MAX_SCANNED: usize = 16;
-    rule.holders(directory, MAX_SCANNED).into_iter().find_map(|holder| {
-        let session = holder.session?;
-        let member = |name: &str| rule.member(directory, &directory.path.child(name).ok()?);
-        let own = members.owned_by(session).take(MAX_SCANNED);
-        let waiter = own.filter_map(|position| member(&position.name)).find(|own| own.waits_for.is_some())?;
-        let (code, severity, sentence) = describe_self_wait(directory, rule, session, &holder, &waiter);
-        Some(lock_finding(directory.path, code, severity, sentence, vec![holder.path, waiter.path]))
-    })
+    rule.holders(directory, MAX_SCANNED)
+        .into_iter()
+        .find_map(|holder| {
+            let session = holder.session?;
+            let member = |name: &str| rule.member(directory, &directory.path.child(name).ok()?);
+            let own = members.owned_by(session).take(MAX_SCANNED);
+            let waiter = own
+                .filter_map(|position| member(&position.name))
+                .find(|own| own.waits_for.is_some())?;
+            let (code, severity, sentence) =
+                describe_self_wait(directory, rule, session, &holder, &waiter);
+            Some(lock_finding(
+                directory.path,
+                code,
+                severity,
+                sentence,
+                vec![holder.path, waiter.path],
+            ))
+        })
 }
 
 fn describe_self_wait(
@@ -59,23 +75,35 @@ fn describe_self_wait(
         return ("leaked_contender", Severity::Critical, sentence);
     }
     // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
-    let between = waiter.waits_for.as_ref().and_then(|path| rule.member(directory, path));
-    let other = between.as_ref().and_then(|member| member.session).filter(|other| *other != session);
+    let between = waiter
+        .waits_for
+        .as_ref()
+        .and_then(|path| rule.member(directory, path));
+    let other = between
+        .as_ref()
+        .and_then(|member| member.session)
+        .filter(|other| *other != session);
     let consequence = match (other, between) {
         (Some(other), Some(between)) => format!(
             "It queues behind {} of session {other}, which waits for this lock, too. Unless another thread releases the lock, neither \
              session continues. End one of the two processes.",
             between.name
         ),
-        _ => "These are two threads of one process, or one thread that waits for itself forever.".to_owned(),
+        _ => "These are two threads of one process, or one thread that waits for itself forever."
+            .to_owned(),
     };
-    let sentence =
-        format!("Session {session} holds this lock and also waits for it with {name}. {consequence}");
+    let sentence = format!(
+        "Session {session} holds this lock and also waits for it with {name}. {consequence}"
+    );
     ("self_wait", Severity::Warn, sentence)
 }
 
 /// Two waiters of one kazoo lock object, which knows only one of them. When the other one acquires the lock, nobody releases it.
-fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
+fn leaked_waiter(
+    directory: &Directory<'_>,
+    rule: &HolderRule,
+    members: &Members,
+) -> Option<Finding> {
     const MAX_SCANNED: usize = 64;
     (rule.member_kind() == Some(MemberKind::KazooLock)).then_some(())?;
     let waiter = |position: &Position| {
@@ -87,8 +115,9 @@ fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members
     for (session, position) in members.by_session.iter().take(MAX_SCANNED) {
         own.retain(|(before, _)| before == session);
         let object = kazoo_object(&position.name);
-        let duplicate =
-            own.iter().find(|(_, duplicate)| object.is_some() && kazoo_object(&duplicate.name) == object);
+        let duplicate = own
+            .iter()
+            .find(|(_, duplicate)| object.is_some() && kazoo_object(&duplicate.name) == object);
         if let Some((first, second)) =
             duplicate.and_then(|(_, duplicate)| waiter(duplicate).zip(waiter(position)))
         {
@@ -98,7 +127,13 @@ fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members
                 first.name, second.name
             );
             let members = vec![first.path, second.path];
-            return Some(lock_finding(directory.path, "leaked_contender", Severity::Warn, sentence, members));
+            return Some(lock_finding(
+                directory.path,
+                "leaked_contender",
+                Severity::Warn,
+                sentence,
+                members,
+            ));
         }
         own.push((*session, position));
     }
@@ -106,21 +141,44 @@ fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members
 }
 
 /// A contender that remains when its client dies.
-fn persistent_contender(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
+fn persistent_contender(
+    directory: &Directory<'_>,
+    rule: &HolderRule,
+    members: &Members,
+) -> Option<Finding> {
     const MAX_SCANNED: usize = 64;
-    let is_declared = directory.declared().is_some_and(|declared| declared.declaration().persistent);
+    let is_declared = directory
+        .declared()
+        .is_some_and(|declared| declared.declaration().persistent);
     // Hive's are persistent by design.
-    if members.persistent_count == 0 || is_declared || rule.member_kind() == Some(MemberKind::HiveLock) {
+    if members.persistent_count == 0
+        || is_declared
+        || rule.member_kind() == Some(MemberKind::HiveLock)
+    {
         return None;
     }
-    let is_persistent =
-        |position: &&Position| directory.znode.child(&position.name).is_some_and(Znode::is_persistent);
-    let first = members.ordered.iter().take(MAX_SCANNED).find(is_persistent)?;
+    let is_persistent = |position: &&Position| {
+        directory
+            .znode
+            .child(&position.name)
+            .is_some_and(Znode::is_persistent)
+    };
+    let first = members
+        .ordered
+        .iter()
+        .take(MAX_SCANNED)
+        .find(is_persistent)?;
     let sentence = format!(
         "{} is persistent, so it remains if its client dies. Its data may show who created it. Release it if that client is no longer \
          running.",
         first.name
     );
     let members = directory.path.child(&first.name).into_iter().collect();
-    Some(lock_finding(directory.path, "persistent_contender", Severity::Warn, sentence, members))
+    Some(lock_finding(
+        directory.path,
+        "persistent_contender",
+        Severity::Warn,
+        sentence,
+        members,
+    ))
 }

@@ -18,18 +18,32 @@ pub(super) fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
         let stuck_readers = state.stuck_readers(&lock);
-        let silent = state.watch_analysis.silent_waiters(path).filter_map(|(waiter, silent)| {
-            let is_reported = stuck_readers.iter().any(|(reader, _)| reader.path == *waiter);
-            let waiter = lock.current_waiter(waiter, &silent).filter(|_| !is_reported)?;
-            describe_silent(&lock, &waiter, &silent)
-        });
+        let silent = state
+            .watch_analysis
+            .silent_waiters(path)
+            .filter_map(|(waiter, silent)| {
+                let is_reported = stuck_readers
+                    .iter()
+                    .any(|(reader, _)| reader.path == *waiter);
+                let waiter = lock
+                    .current_waiter(waiter, &silent)
+                    .filter(|_| !is_reported)?;
+                describe_silent(&lock, &waiter, &silent)
+            });
         found.extend(silent.take(MAX_REPORTED));
     }
 }
 
 /// `None` if the watched znode was deleted between the two reports.
-fn describe_silent(lock: &WatchedLock<'_>, waiter: &Member, silent: &SilentWaiter) -> Option<Finding> {
-    let is_later = |path: &&ZnodePath| lock.member(path).is_some_and(|member| waiter.order(&member).is_lt());
+fn describe_silent(
+    lock: &WatchedLock<'_>,
+    waiter: &Member,
+    silent: &SilentWaiter,
+) -> Option<Finding> {
+    let is_later = |path: &&ZnodePath| {
+        lock.member(path)
+            .is_some_and(|member| waiter.order(&member).is_lt())
+    };
     let later = silent.watched.iter().find(is_later);
     let (code, explanation) = match (later, silent.deleted.first()) {
         (Some(later), _) => (
@@ -55,10 +69,23 @@ fn describe_silent(lock: &WatchedLock<'_>, waiter: &Member, silent: &SilentWaite
         ),
         (None, None) => return None,
     };
-    let sentence = format!("{} waits as {} {explanation}", describe_member(waiter), waiter.name);
+    let sentence = format!(
+        "{} waits as {} {explanation}",
+        describe_member(waiter),
+        waiter.name
+    );
     let watched = later.or(silent.deleted.first());
-    let members = std::iter::once(&waiter.path).chain(watched).cloned().collect();
-    Some(lock_finding(lock.directory.path, code, Severity::Critical, sentence, members))
+    let members = std::iter::once(&waiter.path)
+        .chain(watched)
+        .cloned()
+        .collect();
+    Some(lock_finding(
+        lock.directory.path,
+        code,
+        Severity::Critical,
+        sentence,
+        members,
+    ))
 }
 
 pub(super) fn watches_later(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -78,12 +105,20 @@ pub(super) fn watches_later(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
-    for lock in state.watched_locks().filter(|lock| lock.lock.recipe.declared.is_none()) {
+    for lock in state
+        .watched_locks()
+        .filter(|lock| lock.lock.recipe.declared.is_none())
+    {
         let path = lock.directory.path;
-        let holders = state.watch_analysis.waiting_holders(path).filter_map(|(holder, czxid)| {
-            let is_same = |member: &Member| member.czxid == *czxid && member.state == MemberState::Holding;
-            lock.member(holder).filter(is_same)
-        });
+        let holders = state
+            .watch_analysis
+            .waiting_holders(path)
+            .filter_map(|(holder, czxid)| {
+                let is_same = |member: &Member| {
+                    member.czxid == *czxid && member.state == MemberState::Holding
+                };
+                lock.member(holder).filter(is_same)
+            });
         found.extend(holders.take(MAX_REPORTED).map(|holder| {
             let sentence = format!(
                 "{} looks like the holder, but ZooKeeper's watches show that it waits for another client. So this lock has another \
@@ -100,7 +135,10 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
         let is_current = |(path, session): &&(ZnodePath, SessionId)| {
             lock.member(path).is_some() && !lock.has_znode_near(*session, path)
         };
-        let phantoms = state.watch_analysis.phantoms(lock.directory.path).filter(is_current);
+        let phantoms = state
+            .watch_analysis
+            .phantoms(lock.directory.path)
+            .filter(is_current);
         found.extend(phantoms.take(MAX_REPORTED).map(|(path, session)| {
             let sentence = format!(
                 "Session {session} watches {} but has no znode here. Most likely it stopped waiting after a timeout, or it only observes \
@@ -118,18 +156,33 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const INFO_WATCHERS: usize = 20;
     const WARN_WATCHERS: usize = 100;
     for lock in state.watched_locks() {
-        let most_watched = lock.watches.by_path.iter().max_by_key(|(_, sessions)| sessions.len());
-        let Some((path, sessions)) = most_watched.filter(|(_, sessions)| sessions.len() >= INFO_WATCHERS)
+        let most_watched = lock
+            .watches
+            .by_path
+            .iter()
+            .max_by_key(|(_, sessions)| sessions.len());
+        let Some((path, sessions)) =
+            most_watched.filter(|(_, sessions)| sessions.len() >= INFO_WATCHERS)
         else {
             continue;
         };
-        let severity = if sessions.len() >= WARN_WATCHERS { Severity::Warn } else { Severity::Info };
+        let severity = if sessions.len() >= WARN_WATCHERS {
+            Severity::Warn
+        } else {
+            Severity::Info
+        };
         let sentence = format!(
             "{} sessions watch {}. When it changes, all of them wake up and send requests at the same time, and almost all have to wait \
              again.",
             sessions.len(),
             path.name()
         );
-        found.push(lock_finding(lock.directory.path, "herd", severity, sentence, vec![path.clone()]));
+        found.push(lock_finding(
+            lock.directory.path,
+            "herd",
+            severity,
+            sentence,
+            vec![path.clone()],
+        ));
     }
 }

@@ -82,8 +82,18 @@ impl ReturningItems {
         let child = |directory: Option<&'_ Znode>, name: &str| {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
-                let data = if znode.has_whole_data() { znode.record().data.clone() } else { Arc::default() };
-                (ZnodeId { czxid: znode.stat().czxid, name: name.into() }, data)
+                let data = if znode.has_whole_data() {
+                    znode.record().data.clone()
+                } else {
+                    Arc::default()
+                };
+                (
+                    ZnodeId {
+                        czxid: znode.stat().czxid,
+                        name: name.into(),
+                    },
+                    data,
+                )
             })
         };
         let mut created = Vec::new();
@@ -103,9 +113,12 @@ impl ReturningItems {
         let Some(claims) = &queue.claims else { return };
         let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
         for name in names(claims) {
-            let Some(old) = claim(before, name) else { continue };
+            let Some(old) = claim(before, name) else {
+                continue;
+            };
             if claim(after, name) != Some(old)
-                && let (Some((item, _)), Some((same, _))) = (child(old_items, name), child(new_items, name))
+                && let (Some((item, _)), Some((same, _))) =
+                    (child(old_items, name), child(new_items, name))
                 && item == same
             {
                 self.item_returned(ItemKey::Znode(item.clone()), item, None, at, true);
@@ -114,16 +127,27 @@ impl ReturningItems {
     }
 
     pub(super) fn has_old(&self, now: Timestamp) -> bool {
-        self.departure_order.front().is_some_and(|(at, _)| is_old(*at, now))
+        self.departure_order
+            .front()
+            .is_some_and(|(at, _)| is_old(*at, now))
             || self.returned.values().any(|item| is_old(item.last, now))
     }
 
     pub(super) fn forget_old(&mut self, now: Timestamp) {
-        while self.departure_order.front().is_some_and(|(at, _)| is_old(*at, now)) {
+        while self
+            .departure_order
+            .front()
+            .is_some_and(|(at, _)| is_old(*at, now))
+        {
             self.forget_first();
         }
-        let returned = self.returned.iter().filter(|(_, item)| !is_old(item.last, now));
-        self.returned = returned.map(|(key, item)| (key.clone(), item.clone())).collect();
+        let returned = self
+            .returned
+            .iter()
+            .filter(|(_, item)| !is_old(item.last, now));
+        self.returned = returned
+            .map(|(key, item)| (key.clone(), item.clone()))
+            .collect();
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -131,13 +155,26 @@ impl ReturningItems {
     }
 
     /// The items that came back at least `times` times, and still do.
-    pub(crate) fn returning(&self, times: u32, now: Timestamp) -> impl Iterator<Item = &ReturningItem> {
-        self.returned.values().map(Arc::as_ref).filter(move |item| item.is_returning(times, now))
+    pub(crate) fn returning(
+        &self,
+        times: u32,
+        now: Timestamp,
+    ) -> impl Iterator<Item = &ReturningItem> {
+        self.returned
+            .values()
+            .map(Arc::as_ref)
+            .filter(move |item| item.is_returning(times, now))
     }
 
     /// The returning item that has or had this znode.
-    pub(crate) fn find(&self, znode: &ZnodeId, times: u32, now: Timestamp) -> Option<&ReturningItem> {
-        self.returning(times, now).find(|item| item.znode == *znode || item.znodes.contains(znode))
+    pub(crate) fn find(
+        &self,
+        znode: &ZnodeId,
+        times: u32,
+        now: Timestamp,
+    ) -> Option<&ReturningItem> {
+        self.returning(times, now)
+            .find(|item| item.znode == *znode || item.znodes.contains(znode))
     }
 
     fn item_deleted(&mut self, kind: MemberKind, id: &ZnodeId, data: &[u8], at: Timestamp) {
@@ -160,7 +197,9 @@ impl ReturningItems {
     }
 
     fn item_created(&mut self, kind: MemberKind, id: ZnodeId, data: Arc<[u8]>, at: Timestamp) {
-        let Some(hash) = hash(kind, &data) else { return };
+        let Some(hash) = hash(kind, &data) else {
+            return;
+        };
         let key = ItemKey::Data(hash);
         let away = match self.returned.get(&key) {
             Some(item) if item.data.as_deref() != Some(&*data) => None,
@@ -187,7 +226,11 @@ impl ReturningItems {
         let mut item = match self.returned.get(&key) {
             Some(item) => ReturningItem::clone(item),
             None if self.returned.len() >= MAX_RETURNED => return,
-            None => ReturningItem { data, since: at, ..ReturningItem::default() },
+            None => ReturningItem {
+                data,
+                since: at,
+                ..ReturningItem::default()
+            },
         };
         item.times = item.times.saturating_add(1);
         item.quick_returns = item.quick_returns.saturating_add(u32::from(is_quick));
@@ -202,7 +245,9 @@ impl ReturningItems {
     }
 
     fn forget_first(&mut self) {
-        let Some((at, hash)) = self.departure_order.pop_front() else { return };
+        let Some((at, hash)) = self.departure_order.pop_front() else {
+            return;
+        };
         if self.departures.get(&hash) == Some(&at) {
             self.departures.remove(&hash);
         }
@@ -220,7 +265,9 @@ impl ReturningItem {
         let is_frequent = u64::from(self.times) * WINDOW_MS >= u64::from(times) * period;
         // An item that is away for much longer than before was processed or moved.
         let max_absence = (period / u64::from(self.times.max(1)) * 3 + 5_000).min(WINDOW_MS);
-        let is_recent = self.away_since.is_none_or(|away| away.millis_until(now) <= max_absence);
+        let is_recent = self
+            .away_since
+            .is_none_or(|away| away.millis_until(now) <= max_absence);
         self.times >= times && is_frequent && is_recent && self.last.millis_until(now) <= WINDOW_MS
     }
 }

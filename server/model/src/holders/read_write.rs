@@ -15,24 +15,43 @@ impl<'a> ReadWrite<'a> {
     /// The first writer, if no reader is before it.
     fn holding_writer(&self) -> Option<&'a Position> {
         let members = self.directory.members;
-        members.first_writer().filter(|writer| members.first() == Some(writer))
+        members
+            .first_writer()
+            .filter(|writer| members.first() == Some(writer))
     }
 
     /// The readers that hold together with a writer of the same session (a downgrade). Only Curator allows it. From 5.5 on such a reader
     /// repeats the writer's number. Before, it gets a new one, like a waiting reader of another thread, and the layout does not show which
     /// one it is.
     fn downgraded(&self) -> Vec<&'a Position> {
-        let Some(writer) = self.holding_writer().filter(|_| self.readers == ReaderRule::Curator) else {
+        let Some(writer) = self
+            .holding_writer()
+            .filter(|_| self.readers == ReaderRule::Curator)
+        else {
             return Vec::new();
         };
-        let session = self.directory.znode.child(&writer.name).and_then(|znode| znode.stat().owner());
-        let own = session.into_iter().flat_map(|session| self.directory.members.owned_by(session));
+        let session = self
+            .directory
+            .znode
+            .child(&writer.name)
+            .and_then(|znode| znode.stat().owner());
+        let own = session
+            .into_iter()
+            .flat_map(|session| self.directory.members.owned_by(session));
         // The number shows it even if the owners are unknown.
-        let next = self.directory.members.ordered.range(writer.clone()..).nth(1);
+        let next = self
+            .directory
+            .members
+            .ordered
+            .range(writer.clone()..)
+            .nth(1);
         let same_number = next.filter(|next| next.sequence == writer.sequence);
 
-        let mut readers: Vec<_> =
-            same_number.into_iter().chain(own).filter(|position| position.mode == LockMode::Read).collect();
+        let mut readers: Vec<_> = same_number
+            .into_iter()
+            .chain(own)
+            .filter(|position| position.mode == LockMode::Read)
+            .collect();
         readers.dedup();
         readers
     }
@@ -41,7 +60,9 @@ impl<'a> ReadWrite<'a> {
         let members = self.directory.members;
         match position.mode {
             LockMode::Read => {
-                members.first_writer().is_none_or(|writer| position < writer)
+                members
+                    .first_writer()
+                    .is_none_or(|writer| position < writer)
                     || downgraded.binary_search(&position).is_ok()
             }
             _ => members.first() == Some(position),
@@ -51,15 +72,20 @@ impl<'a> ReadWrite<'a> {
     fn to_member(&self, position: &Position, downgraded: &[&Position]) -> Option<Member> {
         let members = self.directory.members;
         if self.holds(position, downgraded) {
-            return self.directory.member(position, position.mode, MemberState::Holding, None);
+            return self
+                .directory
+                .member(position, position.mode, MemberState::Holding, None);
         }
         let watched = match (position.mode, self.readers) {
-            (LockMode::Read, ReaderRule::Nearest) => members.writers.range(..position.clone()).next_back(),
+            (LockMode::Read, ReaderRule::Nearest) => {
+                members.writers.range(..position.clone()).next_back()
+            }
             (LockMode::Read, ReaderRule::Curator) => members.first_writer(),
             _ => members.predecessor(position),
         };
         let watched = watched.and_then(|position| self.directory.path_of(position));
-        self.directory.member(position, position.mode, MemberState::Waiting, watched)
+        self.directory
+            .member(position, position.mode, MemberState::Waiting, watched)
     }
 }
 
@@ -70,7 +96,11 @@ impl Contenders for ReadWrite<'_> {
             None => self.directory.members.leading_readers,
         };
         let blocked = self.directory.members.len().saturating_sub(held);
-        LockCounts { held_by: saturating_u32(held), blocked: saturating_u32(blocked), waiting_since: None }
+        LockCounts {
+            held_by: saturating_u32(held),
+            blocked: saturating_u32(blocked),
+            waiting_since: None,
+        }
     }
 
     fn holders(&self, limit: usize) -> Vec<Member> {
@@ -78,17 +108,30 @@ impl Contenders for ReadWrite<'_> {
         let downgraded = self.downgraded();
         let readers = members.ordered.iter().take(members.leading_readers);
         // Either a writer holds with its downgraded readers, or the leading readers do.
-        let holders = self.holding_writer().into_iter().chain(downgraded.iter().copied()).chain(readers);
-        holders.take(limit).filter_map(|position| self.to_member(position, &downgraded)).collect()
+        let holders = self
+            .holding_writer()
+            .into_iter()
+            .chain(downgraded.iter().copied())
+            .chain(readers);
+        holders
+            .take(limit)
+            .filter_map(|position| self.to_member(position, &downgraded))
+            .collect()
     }
 
     fn waiters(&self, limit: usize) -> Vec<Member> {
         // Only the first writer and the members after it can wait.
-        let Some(writer) = self.directory.members.first_writer() else { return Vec::new() };
+        let Some(writer) = self.directory.members.first_writer() else {
+            return Vec::new();
+        };
         let downgraded = self.downgraded();
         let waiting = self.directory.members.ordered.range(writer.clone()..);
-        let waiting = waiting.filter(|position| !self.holds(position, &downgraded)).take(limit);
-        waiting.filter_map(|position| self.to_member(position, &downgraded)).collect()
+        let waiting = waiting
+            .filter(|position| !self.holds(position, &downgraded))
+            .take(limit);
+        waiting
+            .filter_map(|position| self.to_member(position, &downgraded))
+            .collect()
     }
 
     fn member(&self, path: &ZnodePath) -> Option<Member> {

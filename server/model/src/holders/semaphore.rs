@@ -28,13 +28,15 @@ impl<'a> Semaphore<'a> {
         Self {
             leases_path: Some(directory.path.clone()),
             leases: MemberDirectory::of(directory, MemberKind::KazooLease),
-            queue: queue.and_then(|path| MemberDirectory::at(directory, path, MemberKind::KazooLock)),
+            queue: queue
+                .and_then(|path| MemberDirectory::at(directory, path, MemberKind::KazooLock)),
             has_pending_leases: false,
         }
     }
 
     pub(super) fn curator(directory: &Directory<'a>) -> Self {
-        let part = |name, kind| MemberDirectory::at(directory, directory.path.child(name).ok()?, kind);
+        let part =
+            |name, kind| MemberDirectory::at(directory, directory.path.child(name).ok()?, kind);
         Self {
             leases_path: directory.path.child("leases").ok(),
             leases: part("leases", MemberKind::CuratorLease),
@@ -45,7 +47,10 @@ impl<'a> Semaphore<'a> {
 
     fn first_queued(&self) -> Option<&Stat> {
         let queue = self.queue.as_ref()?;
-        queue.znode.child(&queue.members.first()?.name).map(Znode::stat)
+        queue
+            .znode
+            .child(&queue.members.first()?.name)
+            .map(Znode::stat)
     }
 
     /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
@@ -55,8 +60,10 @@ impl<'a> Semaphore<'a> {
         let newest_stat = leases.znode.child(&newest.name)?.stat();
         if !first.is_known() || !newest_stat.is_known() {
             // Curator creates a lease as soon as it is first in the queue, and kazoo only when the lease is free.
-            let is_foreign =
-                first.owner().zip(newest_stat.owner()).is_some_and(|(waiter, owner)| waiter != owner);
+            let is_foreign = first
+                .owner()
+                .zip(newest_stat.owner())
+                .is_some_and(|(waiter, owner)| waiter != owner);
             return (self.has_pending_leases && !is_foreign).then_some(newest);
         }
 
@@ -75,16 +82,23 @@ impl<'a> Semaphore<'a> {
 
     fn lease_member(&self, position: &Position) -> Option<Member> {
         let (state, watched) = match self.pending() {
-            Some(pending) if pending == position => (MemberState::Pending, self.leases_path.clone()),
+            Some(pending) if pending == position => {
+                (MemberState::Pending, self.leases_path.clone())
+            }
             _ => (MemberState::Holding, None),
         };
-        self.leases.as_ref()?.member(position, LockMode::Lease, state, watched)
+        self.leases
+            .as_ref()?
+            .member(position, LockMode::Lease, state, watched)
     }
 }
 
 impl Contenders for Semaphore<'_> {
     fn counts(&self) -> LockCounts {
-        let leases = self.leases.as_ref().map_or(0, |leases| leases.members.len());
+        let leases = self
+            .leases
+            .as_ref()
+            .map_or(0, |leases| leases.members.len());
         let queued = self.queue.as_ref().map_or(0, |queue| queue.members.len());
         LockCounts {
             held_by: saturating_u32(leases - usize::from(self.pending().is_some())),
@@ -96,15 +110,24 @@ impl Contenders for Semaphore<'_> {
 
     fn holders(&self, limit: usize) -> Vec<Member> {
         let pending = self.pending();
-        let leases = self.leases.iter().flat_map(|leases| leases.members.ordered.iter());
-        let held = leases.filter(|position| pending != Some(position)).take(limit);
-        held.filter_map(|position| self.lease_member(position)).collect()
+        let leases = self
+            .leases
+            .iter()
+            .flat_map(|leases| leases.members.ordered.iter());
+        let held = leases
+            .filter(|position| pending != Some(position))
+            .take(limit);
+        held.filter_map(|position| self.lease_member(position))
+            .collect()
     }
 
     fn waiters(&self, limit: usize) -> Vec<Member> {
         let pending = self.pending();
         // The pending lease and the first place in the queue are one waiter.
-        let rest = self.queue.iter().flat_map(|queue| queue.members.ordered.iter());
+        let rest = self
+            .queue
+            .iter()
+            .flat_map(|queue| queue.members.ordered.iter());
         let rest = rest.skip(usize::from(pending.is_some()));
         let rest = rest.filter_map(|position| self.queued_member(position));
         let pending = pending.and_then(|position| self.lease_member(position));
@@ -112,7 +135,11 @@ impl Contenders for Semaphore<'_> {
     }
 
     fn member(&self, path: &ZnodePath) -> Option<Member> {
-        if let Some(position) = self.leases.as_ref().and_then(|leases| leases.position(path)) {
+        if let Some(position) = self
+            .leases
+            .as_ref()
+            .and_then(|leases| leases.position(path))
+        {
             return self.lease_member(&position);
         }
         self.queued_member(&self.queue.as_ref()?.position(path)?)

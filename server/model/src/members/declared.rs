@@ -40,7 +40,10 @@ pub enum DeclarationError {
 
 impl DeclarationError {
     fn invalid(key: &'static str, reason: impl Into<String>) -> Self {
-        Self::Invalid { key, reason: reason.into() }
+        Self::Invalid {
+            key,
+            reason: reason.into(),
+        }
     }
 
     /// The configuration key that is invalid.
@@ -54,16 +57,29 @@ impl DeclarationError {
 
 impl DeclaredRecipe {
     pub fn new(declaration: Declaration) -> Result<Self, DeclarationError> {
-        let Declaration { name, kind, capacity, identity, .. } = &declaration;
+        let Declaration {
+            name,
+            kind,
+            capacity,
+            identity,
+            ..
+        } = &declaration;
         let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if !(1..=64).contains(&name.len()) || !name.chars().all(is_name_char) {
-            return Err(DeclarationError::invalid("name", "use 1 to 64 letters, digits, '-', '_' and '.'"));
+            return Err(DeclarationError::invalid(
+                "name",
+                "use 1 to 64 letters, digits, '-', '_' and '.'",
+            ));
         }
         let path = PathPattern::parse(&declaration.path)
             .map_err(|error| DeclarationError::invalid("path", error.to_string()))?;
         regex("members", &declaration.members)?;
         let members = regex("members", &format!("^(?:{})$", declaration.members))?;
-        let readers = declaration.readers.as_deref().map(|text| regex("readers", text)).transpose()?;
+        let readers = declaration
+            .readers
+            .as_deref()
+            .map(|text| regex("readers", text))
+            .transpose()?;
         let group = |name: &str| members.capture_names().flatten().any(|group| group == name);
         let (is_numbered, has_priority) = (group("sequence"), group("priority"));
         let is_priority_queue = *kind == DeclaredKind::PriorityQueue;
@@ -114,7 +130,13 @@ impl DeclaredRecipe {
         ];
         match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
             Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
-            None => Ok(Self { declaration, path, members, readers, is_numbered }),
+            None => Ok(Self {
+                declaration,
+                path,
+                members,
+                readers,
+                is_numbered,
+            }),
         }
     }
 
@@ -138,20 +160,39 @@ impl DeclaredRecipe {
     pub(crate) fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
         let groups = self.members.captures(name)?;
         let number = |group: &str| groups.name(group)?.as_str().parse().ok();
-        let sequence = if self.is_numbered { i32::try_from(number("sequence")?).ok()? } else { 0 };
+        let sequence = if self.is_numbered {
+            i32::try_from(number("sequence")?).ok()?
+        } else {
+            0
+        };
         let primary = match self.declaration.kind {
             DeclaredKind::PriorityQueue => number("priority")?,
             _ if self.is_numbered => 0_i64,
             _ => znode.stat().czxid.0,
         };
-        let position = Position { primary, sequence, mode: self.mode(name), name: name.clone() };
+        let position = Position {
+            primary,
+            sequence,
+            mode: self.mode(name),
+            name: name.clone(),
+        };
         let (kind, shape) = (self.member_kind(), ItemNameShape::Plain);
         let (session, is_persistent) = (znode.stat().owner(), znode.is_persistent());
-        Some(ClassifiedChild { kind, shape, position, session, is_persistent })
+        Some(ClassifiedChild {
+            kind,
+            shape,
+            position,
+            session,
+            is_persistent,
+        })
     }
 
     fn mode(&self, name: &str) -> LockMode {
-        let is_reader = || self.readers.as_ref().is_some_and(|readers| readers.is_match(name));
+        let is_reader = || {
+            self.readers
+                .as_ref()
+                .is_some_and(|readers| readers.is_match(name))
+        };
         match self.declaration.kind {
             DeclaredKind::ReadWrite if is_reader() => LockMode::Read,
             DeclaredKind::ReadWrite => LockMode::Write,
@@ -192,11 +233,18 @@ impl Declarations {
 
     /// Adds a declaration. Errors: its name is taken, or there are too many.
     pub fn with(mut self, declared: DeclaredRecipe) -> Result<Self, DeclarationError> {
-        if self.0.iter().any(|known| known.declaration.name == declared.declaration.name) {
+        if self
+            .0
+            .iter()
+            .any(|known| known.declaration.name == declared.declaration.name)
+        {
             return Err(DeclarationError::NameTaken);
         }
         if self.0.len() >= Self::MAX_DECLARATIONS {
-            let reason = format!("there can be at most {} declared recipes", Self::MAX_DECLARATIONS);
+            let reason = format!(
+                "there can be at most {} declared recipes",
+                Self::MAX_DECLARATIONS
+            );
             return Err(DeclarationError::invalid("name", reason));
         }
         self.0.push(Arc::new(declared));
@@ -217,7 +265,9 @@ impl Declarations {
         let found = self.0.iter().find(|declared| declared.path.matches(path))?;
         let is_member = path.parent().is_some_and(|parent| {
             let is_name = |declared: &Arc<DeclaredRecipe>| declared.members.is_match(path.name());
-            self.0.iter().any(|declared| declared.path.matches(&parent) && is_name(declared))
+            self.0
+                .iter()
+                .any(|declared| declared.path.matches(&parent) && is_name(declared))
         });
         (!is_member).then_some(found)
     }
@@ -230,8 +280,9 @@ impl Declarations {
         let mut open = vec![(ZnodePath::root(), tree.root(), start)];
         while let Some((path, znode, progress)) = open.pop() {
             for (name, child) in znode.children() {
-                let steps =
-                    patterns().zip(&progress).map(|(pattern, progress)| pattern.step(*progress, name));
+                let steps = patterns()
+                    .zip(&progress)
+                    .map(|(pattern, progress)| pattern.step(*progress, name));
                 let next: Vec<PatternProgress> = steps.collect();
                 if next.iter().all(|progress| progress.is_dead_end()) {
                     continue;
@@ -240,7 +291,9 @@ impl Declarations {
                     open.push((path, child, next));
                 }
             }
-            let matches = patterns().zip(&progress).any(|(pattern, progress)| pattern.accepts(*progress));
+            let matches = patterns()
+                .zip(&progress)
+                .any(|(pattern, progress)| pattern.accepts(*progress));
             if matches && self.of(&path).is_some() {
                 found.insert(path);
             }
@@ -259,16 +312,23 @@ fn regex(key: &'static str, text: &str) -> Result<Regex, DeclarationError> {
     if text.chars().count() > MAX_CHARS + "^(?:)$".len() {
         return Err(DeclarationError::invalid(key, too_large));
     }
-    RegexBuilder::new(text).size_limit(MAX_BYTES).build().map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => DeclarationError::invalid(key, too_large),
-        error => DeclarationError::invalid(key, invalid_regex(&error)),
-    })
+    RegexBuilder::new(text)
+        .size_limit(MAX_BYTES)
+        .build()
+        .map_err(|error| match error {
+            regex::Error::CompiledTooBig(_) => DeclarationError::invalid(key, too_large),
+            error => DeclarationError::invalid(key, invalid_regex(&error)),
+        })
 }
 
 /// Keeps only the last line of the error. The other lines draw the pattern and an arrow.
 pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     let text = error.to_string();
-    let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+    let reason = text
+        .lines()
+        .last()
+        .unwrap_or_default()
+        .trim_start_matches("error: ");
     format!("the regular expression is invalid: {reason}")
 }
 

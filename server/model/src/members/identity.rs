@@ -9,8 +9,16 @@ const MAX_CHARS: usize = 200;
 
 /// The JSON fields that identify a client. The first that exists is used. `holder`: kazoo 2.11, `NonBlockingLease`. `pid`: Mesos,
 /// `MasterInfo` (`master@10.0.0.1:5050`). `serviceUrl`: Pulsar. `HostName`: Vitess. `id`: Helix. The rest is common in service registries.
-const JSON_FIELDS: [&str; 8] =
-    ["holder", "pid", "serviceUrl", "HostName", "hostname", "address", "name", "id"];
+const JSON_FIELDS: [&str; 8] = [
+    "holder",
+    "pid",
+    "serviceUrl",
+    "HostName",
+    "hostname",
+    "address",
+    "name",
+    "id",
+];
 
 /// The identity of a contender from its data, or else from its name.
 pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Option<String> {
@@ -23,17 +31,25 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         MemberKind::CuratorLock if data == Step::REVOKE_MESSAGE.as_bytes() => return None,
         MemberKind::Ephemeral if is_symfony_token(data) => return None,
         MemberKind::SolrCandidate => return solr_node(name).and_then(displayable),
-        MemberKind::HiveLock => return hive_client(as_text(data)?).as_deref().and_then(displayable),
+        MemberKind::HiveLock => {
+            return hive_client(as_text(data)?).as_deref().and_then(displayable);
+        }
         _ => {}
     }
     // The lengths and tags of a short protocol buffer are control characters, which are valid UTF-8.
     let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
-    let is_text = |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
+    let is_text =
+        |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
     let Some(text) = as_text(data).filter(is_text) else {
-        return protobuf::decode_texts(data).as_deref().and_then(displayable);
+        return protobuf::decode_texts(data)
+            .as_deref()
+            .and_then(displayable);
     };
     if text.trim_start().starts_with('{') {
-        return json_client(name, text).as_deref().and_then(displayable).or_else(|| displayable(text));
+        return json_client(name, text)
+            .as_deref()
+            .and_then(displayable)
+            .or_else(|| displayable(text));
     }
     // kazoo's semaphore passes the `repr` of the identifier's bytes to its inner lock.
     match python_bytes(text).filter(|_| kind == MemberKind::KazooLock) {
@@ -57,14 +73,19 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         return Some(name.to_owned());
     }
     // A broker of Kafka, whose znode has its id.
-    if let (Some(host), Some(port)) = (field(&json, "host"), json.get("port").and_then(Value::as_i64)) {
+    if let (Some(host), Some(port)) = (
+        field(&json, "host"),
+        json.get("port").and_then(Value::as_i64),
+    ) {
         return Some(format!("{name} ({host}:{port})"));
     }
     let client = JSON_FIELDS.iter().find_map(|key| field(&json, key))?;
-    Some(match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
-        Some(user) => format!("{user}@{client}"),
-        None => client.to_owned(),
-    })
+    Some(
+        match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
+            Some(user) => format!("{user}@{client}"),
+            None => client.to_owned(),
+        },
+    )
 }
 
 /// Extracts client and statement from a Hive 2 lock: `queryId:time in ms:mode:statement:client's address`. The statement may contain
@@ -72,16 +93,28 @@ fn json_client(name: &str, text: &str) -> Option<String> {
 fn hive_client(text: &str) -> Option<String> {
     let mut parts = text.splitn(4, ':');
     let (query, time, mode, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    time.bytes().all(|byte| byte.is_ascii_digit()).then_some(())?;
+    time.bytes()
+        .all(|byte| byte.is_ascii_digit())
+        .then_some(())?;
     let (statement, client) = rest.rsplit_once(':')?;
-    let client = if client.is_empty() { "unknown client" } else { client };
-    Some(format!("{client}, query {query} ({mode}): {}", statement.trim()))
+    let client = if client.is_empty() {
+        "unknown client"
+    } else {
+        client
+    };
+    Some(format!(
+        "{client}, query {query} ({mode}): {}",
+        statement.trim()
+    ))
 }
 
 /// The text in Python's `repr` of UTF-8 bytes, for example `b'caf\xc3\xa9'`.
 fn python_bytes(text: &str) -> Option<String> {
     let quoted = text.trim().strip_prefix('b')?;
-    let quote = quoted.chars().next().filter(|quote| matches!(quote, '\'' | '"'))?;
+    let quote = quoted
+        .chars()
+        .next()
+        .filter(|quote| matches!(quote, '\'' | '"'))?;
     let inner = quoted.strip_prefix(quote)?.strip_suffix(quote)?;
     let mut bytes = Vec::with_capacity(inner.len());
     let mut rest = inner.as_bytes();
@@ -113,7 +146,10 @@ fn python_bytes(text: &str) -> Option<String> {
 fn solr_node(name: &str) -> Option<&str> {
     let (node, _) = name.rsplit_once("-n_")?;
     let (session, node) = node.strip_prefix('-').unwrap_or(node).split_once('-')?;
-    session.bytes().all(|byte| byte.is_ascii_digit()).then_some(node)
+    session
+        .bytes()
+        .all(|byte| byte.is_ascii_digit())
+        .then_some(node)
 }
 
 /// Whether data is the random token by which Symfony's Lock knows its own znode: 32 bytes in base64. Source: Symfony 6,
@@ -121,7 +157,9 @@ fn solr_node(name: &str) -> Option<&str> {
 pub(crate) fn is_symfony_token(data: &[u8]) -> bool {
     data.len() == 44
         && data.ends_with(b"=")
-        && data[..43].iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
+        && data[..43]
+            .iter()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
 }
 
 pub(super) fn as_text(data: &[u8]) -> Option<&str> {
@@ -142,7 +180,11 @@ pub(crate) fn displayable(text: &str) -> Option<String> {
     for c in text.trim().chars() {
         let escaped = c.is_control()
             || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        let width = if escaped { c.escape_unicode().count() } else { 1 };
+        let width = if escaped {
+            c.escape_unicode().count()
+        } else {
+            1
+        };
         if length + width > MAX_CHARS {
             break;
         }
@@ -175,16 +217,35 @@ mod tests {
             (b"\xff\xfe", None),
         ];
         for (data, shown) in cases {
-            assert_eq!(decode_identity(MemberKind::KazooLock, "", data).as_deref(), shown, "{data:?}");
+            assert_eq!(
+                decode_identity(MemberKind::KazooLock, "", data).as_deref(),
+                shown,
+                "{data:?}"
+            );
         }
-        assert_eq!(decode_identity(MemberKind::CuratorLock, "", b"__REVOKE__"), None);
-        assert_eq!(decode_identity(MemberKind::CuratorLock, "", b"b'host-C'").as_deref(), Some("b'host-C'"));
-        assert_eq!(decode_identity(MemberKind::ApacheLock, "", &[0x12, 0x34]), None);
         assert_eq!(
-            decode_identity(MemberKind::CuratorLock, "", "é".repeat(300).as_bytes()).unwrap().chars().count(),
+            decode_identity(MemberKind::CuratorLock, "", b"__REVOKE__"),
+            None
+        );
+        assert_eq!(
+            decode_identity(MemberKind::CuratorLock, "", b"b'host-C'").as_deref(),
+            Some("b'host-C'")
+        );
+        assert_eq!(
+            decode_identity(MemberKind::ApacheLock, "", &[0x12, 0x34]),
+            None
+        );
+        assert_eq!(
+            decode_identity(MemberKind::CuratorLock, "", "é".repeat(300).as_bytes())
+                .unwrap()
+                .chars()
+                .count(),
             200
         );
-        assert_eq!(decode_identity(MemberKind::CuratorLock, "", &"aé".as_bytes()[..2]).as_deref(), Some("a"));
+        assert_eq!(
+            decode_identity(MemberKind::CuratorLock, "", &"aé".as_bytes()[..2]).as_deref(),
+            Some("a")
+        );
     }
 
     #[test]
@@ -200,12 +261,21 @@ mod tests {
             "10.0.0.5, query hive_2026_1 (EXPLICIT): lock table t: shared"
         );
         let controller = br#"{"version":1,"brokerid":1,"timestamp":"1795473142000"}"#;
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "controller", controller).unwrap(), "broker 1");
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "controller", controller).unwrap(),
+            "broker 1"
+        );
         let broker =
             br#"{"features":{},"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#;
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "1", broker).unwrap(), "1 (kafka-1:9092)");
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "1", broker).unwrap(),
+            "1 (kafka-1:9092)"
+        );
         let lease = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "lease_holder", lease).unwrap(), "holder-A");
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "lease_holder", lease).unwrap(),
+            "holder-A"
+        );
         // Hadoop's ActiveNodeInfo: nameservice 1, namenode 2, host 3, port 4, ZKFC's port 5.
         let hadoop = b"\n\x09mycluster\x12\x03nn1\x1a\x06host-1 \xd4>(\xd3>";
         assert_eq!(
@@ -214,8 +284,17 @@ mod tests {
         );
         // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server name, version }.
         let hbase = b"\xff\0\0\0\x02idPBUF\n\x0e\n\x06host-1\x10\x80\xfd\x03\x18\x07";
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "master", hbase).unwrap(), "host-1 65152 7");
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "", b"\n\x02ab"), Some("ab".to_owned()));
-        assert_eq!(decode_identity(MemberKind::Ephemeral, "", b"\nplain\n"), Some("plain".to_owned()));
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "master", hbase).unwrap(),
+            "host-1 65152 7"
+        );
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "", b"\n\x02ab"),
+            Some("ab".to_owned())
+        );
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "", b"\nplain\n"),
+            Some("plain".to_owned())
+        );
     }
 }

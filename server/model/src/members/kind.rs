@@ -173,11 +173,17 @@ impl MemberKind {
 
     /// Whether the order of the members can differ from their creation order.
     pub(crate) fn has_priorities(self) -> bool {
-        matches!(self, Self::KazooEntry | Self::CuratorItem | Self::DeclaredPriorityItem)
+        matches!(
+            self,
+            Self::KazooEntry | Self::CuratorItem | Self::DeclaredPriorityItem
+        )
     }
 
     pub(crate) fn is_declared(self) -> bool {
-        matches!(self, Self::DeclaredMember | Self::DeclaredItem | Self::DeclaredPriorityItem)
+        matches!(
+            self,
+            Self::DeclaredMember | Self::DeclaredItem | Self::DeclaredPriorityItem
+        )
     }
 
     /// Whether each waiter is known to watch its predecessor, with a data or an exists watch: observed, or read in the library's source.

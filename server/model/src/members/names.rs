@@ -17,14 +17,23 @@ pub(crate) const DELAY_QUEUE_TIMES: std::ops::Range<i64> = 978_307_200_000..4_13
 pub(crate) const DEAD_LETTER_PREFIX: &str = "letter-";
 
 /// Classifies a child by its name. `None` if no recipe uses such names.
-pub(super) fn classify(directory: &ZnodePath, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+pub(super) fn classify(
+    directory: &ZnodePath,
+    name: &Name,
+    znode: &Znode,
+) -> Option<ClassifiedChild> {
     let last = *name.as_bytes().last()?;
     let session = znode.stat().owner();
     // Persistent members end with a digit or are kazoo semaphore leases. Most znodes are neither, so skip them early.
     if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
         return None;
     }
-    let child = NamedZnode { directory, name, znode, session };
+    let child = NamedZnode {
+        directory,
+        name,
+        znode,
+        session,
+    };
     match name.as_bytes()[0] {
         // Other names with a guid are those of Curator's `PersistentNode`, which does not contend.
         b'_' if name.starts_with("_c_") => return child.protected(),
@@ -34,7 +43,13 @@ pub(super) fn classify(directory: &ZnodePath, name: &Name, znode: &Znode) -> Opt
         _ => None,
     }
     .or_else(|| child.kazoo())
-    .or_else(|| if last.is_ascii_digit() { child.numbered() } else { None })
+    .or_else(|| {
+        if last.is_ascii_digit() {
+            child.numbered()
+        } else {
+            None
+        }
+    })
     .or_else(|| child.unnumbered())
 }
 
@@ -54,33 +69,150 @@ enum Lifetime {
 
 /// The names that are a constant prefix and a number.
 const KNOWN_PREFIXES: &[(&str, Lifetime, MemberKind, LockMode)] = &[
-    ("", Lifetime::Ephemeral, MemberKind::BareLock, LockMode::Exclusive),
-    ("n_", Lifetime::Ephemeral, MemberKind::ApacheCandidate, LockMode::Candidate),
-    ("n-", Lifetime::Ephemeral, MemberKind::ClientLock, LockMode::Exclusive),
-    ("read-", Lifetime::Ephemeral, MemberKind::SharedLock, LockMode::Read),
-    ("write-", Lifetime::Ephemeral, MemberKind::SharedLock, LockMode::Write),
-    ("ex", Lifetime::Ephemeral, MemberKind::RubyLock, LockMode::Write),
-    ("sh", Lifetime::Ephemeral, MemberKind::RubyLock, LockMode::Read),
-    ("sem", Lifetime::Ephemeral, MemberKind::RubySemaphore, LockMode::Lease),
-    ("ballot", Lifetime::Ephemeral, MemberKind::RubyBallot, LockMode::Candidate),
-    ("message", Lifetime::Persistent, MemberKind::RubyMessage, LockMode::Exclusive),
-    ("V_", Lifetime::Ephemeral, MemberKind::BookkeeperVote, LockMode::Candidate),
-    ("info_", Lifetime::Ephemeral, MemberKind::MesosMaster, LockMode::Candidate),
-    ("json.info_", Lifetime::Ephemeral, MemberKind::MesosMaster, LockMode::Candidate),
-    ("leader_election-", Lifetime::Ephemeral, MemberKind::ClickhouseCandidate, LockMode::Candidate),
-    ("query-", Lifetime::Persistent, MemberKind::ClickhouseQuery, LockMode::Exclusive),
-    ("job", Lifetime::Persistent, MemberKind::TaskflowJob, LockMode::Exclusive),
-    ("LOCK-SHARED-", Lifetime::Any, MemberKind::HiveLock, LockMode::Read),
-    ("LOCK-EXCLUSIVE-", Lifetime::Any, MemberKind::HiveLock, LockMode::Write),
-    ("LOCK-SEMI_SHARED-", Lifetime::Any, MemberKind::HiveLock, LockMode::Write),
-    ("lock-", Lifetime::Ephemeral, MemberKind::ClientLock, LockMode::Exclusive),
+    (
+        "",
+        Lifetime::Ephemeral,
+        MemberKind::BareLock,
+        LockMode::Exclusive,
+    ),
+    (
+        "n_",
+        Lifetime::Ephemeral,
+        MemberKind::ApacheCandidate,
+        LockMode::Candidate,
+    ),
+    (
+        "n-",
+        Lifetime::Ephemeral,
+        MemberKind::ClientLock,
+        LockMode::Exclusive,
+    ),
+    (
+        "read-",
+        Lifetime::Ephemeral,
+        MemberKind::SharedLock,
+        LockMode::Read,
+    ),
+    (
+        "write-",
+        Lifetime::Ephemeral,
+        MemberKind::SharedLock,
+        LockMode::Write,
+    ),
+    (
+        "ex",
+        Lifetime::Ephemeral,
+        MemberKind::RubyLock,
+        LockMode::Write,
+    ),
+    (
+        "sh",
+        Lifetime::Ephemeral,
+        MemberKind::RubyLock,
+        LockMode::Read,
+    ),
+    (
+        "sem",
+        Lifetime::Ephemeral,
+        MemberKind::RubySemaphore,
+        LockMode::Lease,
+    ),
+    (
+        "ballot",
+        Lifetime::Ephemeral,
+        MemberKind::RubyBallot,
+        LockMode::Candidate,
+    ),
+    (
+        "message",
+        Lifetime::Persistent,
+        MemberKind::RubyMessage,
+        LockMode::Exclusive,
+    ),
+    (
+        "V_",
+        Lifetime::Ephemeral,
+        MemberKind::BookkeeperVote,
+        LockMode::Candidate,
+    ),
+    (
+        "info_",
+        Lifetime::Ephemeral,
+        MemberKind::MesosMaster,
+        LockMode::Candidate,
+    ),
+    (
+        "json.info_",
+        Lifetime::Ephemeral,
+        MemberKind::MesosMaster,
+        LockMode::Candidate,
+    ),
+    (
+        "leader_election-",
+        Lifetime::Ephemeral,
+        MemberKind::ClickhouseCandidate,
+        LockMode::Candidate,
+    ),
+    (
+        "query-",
+        Lifetime::Persistent,
+        MemberKind::ClickhouseQuery,
+        LockMode::Exclusive,
+    ),
+    (
+        "job",
+        Lifetime::Persistent,
+        MemberKind::TaskflowJob,
+        LockMode::Exclusive,
+    ),
+    (
+        "LOCK-SHARED-",
+        Lifetime::Any,
+        MemberKind::HiveLock,
+        LockMode::Read,
+    ),
+    (
+        "LOCK-EXCLUSIVE-",
+        Lifetime::Any,
+        MemberKind::HiveLock,
+        LockMode::Write,
+    ),
+    (
+        "LOCK-SEMI_SHARED-",
+        Lifetime::Any,
+        MemberKind::HiveLock,
+        LockMode::Write,
+    ),
+    (
+        "lock-",
+        Lifetime::Ephemeral,
+        MemberKind::ClientLock,
+        LockMode::Exclusive,
+    ),
 ];
 
 impl NamedZnode<'_> {
-    fn member(&self, kind: MemberKind, mode: LockMode, primary: i64, sequence: i32) -> ClassifiedChild {
-        let position = Position { primary, sequence, mode, name: self.name.clone() };
+    fn member(
+        &self,
+        kind: MemberKind,
+        mode: LockMode,
+        primary: i64,
+        sequence: i32,
+    ) -> ClassifiedChild {
+        let position = Position {
+            primary,
+            sequence,
+            mode,
+            name: self.name.clone(),
+        };
         let (session, is_persistent) = (self.session, self.znode.is_persistent());
-        ClassifiedChild { kind, shape: ItemNameShape::Plain, position, session, is_persistent }
+        ClassifiedChild {
+            kind,
+            shape: ItemNameShape::Plain,
+            position,
+            session,
+            is_persistent,
+        }
     }
 
     fn may_be_ephemeral(&self) -> bool {
@@ -95,12 +227,16 @@ impl NamedZnode<'_> {
     /// An ephemeral member without a number. Its position is its czxid.
     fn unnumbered_member(&self, kind: MemberKind) -> Option<ClassifiedChild> {
         let czxid = self.znode.stat().czxid.0;
-        self.may_be_ephemeral().then(|| self.member(kind, LockMode::Lease, czxid, 0))
+        self.may_be_ephemeral()
+            .then(|| self.member(kind, LockMode::Lease, czxid, 0))
     }
 
     /// Names that begin with a guid, by which Curator and go-zookeeper find their znode after a lost connection.
     fn protected(&self) -> Option<ClassifiedChild> {
-        let rest = self.name.strip_prefix("_c_").filter(|_| self.may_be_ephemeral())?;
+        let rest = self
+            .name
+            .strip_prefix("_c_")
+            .filter(|_| self.may_be_ephemeral())?;
         if let Some((_, rest)) = rest.split_at_checked(36).filter(|(guid, _)| is_uuid(guid)) {
             let infixes = [
                 ("-lock-", MemberKind::CuratorLock, LockMode::Exclusive),
@@ -119,8 +255,13 @@ impl NamedZnode<'_> {
     }
 
     fn kazoo(&self) -> Option<ClassifiedChild> {
-        let (_, rest) = self.name.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
-        let lock = |number, mode| Some(self.member(MemberKind::KazooLock, mode, 0, sequence::parse(number)?));
+        let (_, rest) = self
+            .name
+            .split_at_checked(32)
+            .filter(|(guid, _)| is_hex(guid))?;
+        let lock = |number, mode| {
+            Some(self.member(MemberKind::KazooLock, mode, 0, sequence::parse(number)?))
+        };
         if let Some(number) = rest.strip_prefix("__lock__") {
             return lock(number, LockMode::Write);
         }
@@ -129,10 +270,17 @@ impl NamedZnode<'_> {
         }
         match rest {
             // Salt makes them persistent.
-            "" => Some(self.member(MemberKind::KazooLease, LockMode::Lease, self.znode.stat().czxid.0, 0)),
+            "" => Some(self.member(
+                MemberKind::KazooLease,
+                LockMode::Lease,
+                self.znode.stat().czxid.0,
+                0,
+            )),
             "__party__" => self.unnumbered_member(MemberKind::KazooParty),
             _ => {
-                let identifier = rest.strip_prefix('-').filter(|identifier| !identifier.is_empty())?;
+                let identifier = rest
+                    .strip_prefix('-')
+                    .filter(|identifier| !identifier.is_empty())?;
                 let is_data = identifier.as_bytes() == self.znode.data() || !self.znode.readable();
                 is_data.then(|| self.unnumbered_member(MemberKind::KazooShallow))?
             }
@@ -142,13 +290,21 @@ impl NamedZnode<'_> {
     fn kazoo_entry(&self) -> Option<ClassifiedChild> {
         let (priority, number) = self.name.strip_prefix("entry-")?.split_at_checked(3)?;
         let number = sequence::parse(number.strip_prefix('-')?)?;
-        let kind = if self.is_claim() { MemberKind::KazooTaken } else { MemberKind::KazooEntry };
+        let kind = if self.is_claim() {
+            MemberKind::KazooTaken
+        } else {
+            MemberKind::KazooEntry
+        };
         Some(self.member(kind, LockMode::Exclusive, parse_digits(priority)?, number))
     }
 
     fn dead_letter(&self) -> Option<ClassifiedChild> {
-        let (hash, czxid) = self.name.strip_prefix(DEAD_LETTER_PREFIX)?.split_once('-')?;
-        let is_valid = hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
+        let (hash, czxid) = self
+            .name
+            .strip_prefix(DEAD_LETTER_PREFIX)?
+            .split_once('-')?;
+        let is_valid =
+            hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
         let czxid = parse_digits(czxid).filter(|_| is_valid)?;
         Some(self.member(MemberKind::DeadLetter, LockMode::Exclusive, czxid, 0))
     }
@@ -180,16 +336,25 @@ impl NamedZnode<'_> {
         } else {
             return None;
         };
-        Some(ClassifiedChild { shape, ..item(kind, primary, number) })
+        Some(ClassifiedChild {
+            shape,
+            ..item(kind, primary, number)
+        })
     }
 
     fn numbered(&self) -> Option<ClassifiedChild> {
         // These digits are the id of a ledger, not a sequence number.
-        if self.name.strip_prefix("urL").is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit())) {
+        if self
+            .name
+            .strip_prefix("urL")
+            .is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit()))
+        {
             return self.unnumbered_member(MemberKind::LedgerLock);
         }
         let (label, number) = sequence::split(self.name)?;
-        if let Some((_, lifetime, kind, mode)) = KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label) {
+        if let Some((_, lifetime, kind, mode)) =
+            KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label)
+        {
             let data = self.znode.data();
             let is_valid = match lifetime {
                 Lifetime::Ephemeral => self.may_be_ephemeral(),
@@ -197,7 +362,9 @@ impl NamedZnode<'_> {
                 Lifetime::Any => true,
             } && match kind {
                 MemberKind::ClickhouseQuery => data.starts_with(b"version: "),
-                MemberKind::TaskflowJob => data.starts_with(b"{") && self.znode.data_contains("\"uuid\":"),
+                MemberKind::TaskflowJob => {
+                    data.starts_with(b"{") && self.znode.data_contains("\"uuid\":")
+                }
                 _ => true,
             };
             return is_valid.then(|| self.member(*kind, *mode, 0, number));
@@ -208,19 +375,29 @@ impl NamedZnode<'_> {
         let (kind, mode) = label_with_session(label, self.znode)
             .or_else(|| aiozk_label(label))
             .or_else(|| other_label(label))
-            .or_else(|| self.session.map(|_| (MemberKind::Sequential, LockMode::Exclusive)))?;
+            .or_else(|| {
+                self.session
+                    .map(|_| (MemberKind::Sequential, LockMode::Exclusive))
+            })?;
         Some(self.member(kind, mode, 0, number))
     }
 
     fn unnumbered(&self) -> Option<ClassifiedChild> {
-        let job = self.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX).and_then(sequence::split);
+        let job = self
+            .name
+            .strip_suffix(TASKFLOW_CLAIM_SUFFIX)
+            .and_then(sequence::split);
         if let Some(("job", number)) = job.filter(|_| self.may_be_ephemeral()) {
             return Some(self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
         }
         self.session?;
         // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
         let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
-        let kind = if is_participant { MemberKind::CuratorParticipant } else { MemberKind::Ephemeral };
+        let kind = if is_participant {
+            MemberKind::CuratorParticipant
+        } else {
+            MemberKind::Ephemeral
+        };
         self.unnumbered_member(kind)
     }
 }
@@ -241,14 +418,19 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
         }
         // `WriteLock` writes these two bytes into each of its znodes. Other programs use its names without them.
         let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
-        let kind = if is_write_lock { MemberKind::ApacheLock } else { MemberKind::ClientLock };
+        let kind = if is_write_lock {
+            MemberKind::ApacheLock
+        } else {
+            MemberKind::ClientLock
+        };
         return is_decimal_owner(owner).then_some((kind, LockMode::Exclusive));
     }
 
     // The session id may be negative.
     let label = label.strip_suffix("-n_")?;
     let (owner, node) = label.split_at(label.get(1..)?.find('-')? + 1);
-    (is_decimal_owner(owner) && node.len() > 1).then_some((MemberKind::SolrCandidate, LockMode::Candidate))
+    (is_decimal_owner(owner) && node.len() > 1)
+        .then_some((MemberKind::SolrCandidate, LockMode::Candidate))
 }
 
 /// `<label>-<32 hex>-` (`SequentialRecipe`).
@@ -269,14 +451,19 @@ fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
 }
 
 fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
-    if label.strip_suffix("lock-").is_some_and(|before| before.ends_with('-')) {
+    if label
+        .strip_suffix("lock-")
+        .is_some_and(|before| before.ends_with('-'))
+    {
         return Some((MemberKind::ClientLock, LockMode::Exclusive));
     }
     if label.strip_suffix('_').is_some_and(is_uuid) {
         return Some((MemberKind::UuidLock, LockMode::Exclusive));
     }
     if let Some(id) = label.strip_prefix("latch-") {
-        return id.strip_suffix('-').map(|_| (MemberKind::CrateLatch, LockMode::Candidate));
+        return id
+            .strip_suffix('-')
+            .map(|_| (MemberKind::CrateLatch, LockMode::Candidate));
     }
     let guid = label.strip_prefix("zlock#")?.strip_suffix('#')?;
     is_uuid(guid).then_some((MemberKind::AccumuloLock, LockMode::Exclusive))
@@ -286,8 +473,15 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
 fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
     // Curator compares names as texts. The first nine characters of a number or a priority have the same order as texts and as a hexadecimal
     // number.
-    let sort_key = || rest.get(..9).and_then(|digits| i64::from_str_radix(digits, 16).ok()).unwrap_or(0);
-    if let Some((field, number)) = rest.strip_prefix('|').and_then(|rest| rest.rsplit_once('|')) {
+    let sort_key = || {
+        rest.get(..9)
+            .and_then(|digits| i64::from_str_radix(digits, 16).ok())
+            .unwrap_or(0)
+    };
+    if let Some((field, number)) = rest
+        .strip_prefix('|')
+        .and_then(|rest| rest.rsplit_once('|'))
+    {
         let number = sequence::parse(number)?;
         return Some(match parse_curator_time(field) {
             Some(time) if DELAY_QUEUE_TIMES.contains(&time) => (ItemNameShape::Delay, time, number),
@@ -300,7 +494,13 @@ fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
     }
     let (priority, number) = rest.split_at_checked(9)?;
     let is_priority = matches!(priority.as_bytes()[0], b'0' | b'1') && is_upper_hex(&priority[1..]);
-    is_priority.then(|| Some((ItemNameShape::Priority, sort_key(), sequence::parse(number)?)))?
+    is_priority.then(|| {
+        Some((
+            ItemNameShape::Priority,
+            sort_key(),
+            sequence::parse(number)?,
+        ))
+    })?
 }
 
 /// The time of a Curator delay queue: milliseconds as `%08X`, so at least eight digits. An id may look the same; the other items of the
@@ -310,11 +510,13 @@ fn parse_curator_time(field: &str) -> Option<i64> {
 }
 
 fn is_hex(text: &str) -> bool {
-    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    text.bytes()
+        .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 fn is_upper_hex(text: &str) -> bool {
-    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F'))
+    text.bytes()
+        .all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F'))
 }
 
 /// Whether a text is a UUID in lower case with dashes.
@@ -327,5 +529,7 @@ pub(crate) fn is_uuid(text: &str) -> bool {
 }
 
 fn parse_digits(text: &str) -> Option<i64> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+    text.bytes()
+        .all(|byte| byte.is_ascii_digit())
+        .then(|| text.parse().ok())?
 }

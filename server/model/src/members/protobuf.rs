@@ -10,7 +10,9 @@ const MAX_DEPTH: usize = 4;
 pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
     let mut values = Vec::new();
     read(message(data), &mut values, MAX_DEPTH)?;
-    let text = values.iter().any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
+    let text = values
+        .iter()
+        .any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
     values.truncate(MAX_VALUES);
     text.then(|| values.join(" "))
 }
@@ -56,7 +58,9 @@ fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
 }
 
 fn read_value(field: &[u8], values: &mut Vec<String>, depth: usize) {
-    let text = std::str::from_utf8(field).ok().filter(|text| !text.chars().any(char::is_control));
+    let text = std::str::from_utf8(field)
+        .ok()
+        .filter(|text| !text.chars().any(char::is_control));
     if let Some(text) = text.filter(|text| !text.is_empty()) {
         return values.push(text.to_owned());
     }

@@ -41,7 +41,15 @@ mod tests {
         assert_eq!(parse("2147483647"), Some(i32::MAX));
         assert_eq!(parse("-000000001"), Some(-1));
         assert_eq!(parse("-2147483648"), Some(i32::MIN));
-        for wrong in ["", "7", "2147483648", "-0000000001", "00000000x7", "+000000007", "00000000007"] {
+        for wrong in [
+            "",
+            "7",
+            "2147483648",
+            "-0000000001",
+            "00000000x7",
+            "+000000007",
+            "00000000007",
+        ] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
     }
@@ -53,7 +61,10 @@ mod tests {
         assert_eq!(split("lock--000000007"), Some(("lock-", -7)));
         assert_eq!(split("lock--2147483648"), Some(("lock-", i32::MIN)));
         assert_eq!(split("n_0000000000"), Some(("n_", 0)));
-        assert_eq!(split("x-720576348188183610000000001"), Some(("x-72057634818818361", 1)));
+        assert_eq!(
+            split("x-720576348188183610000000001"),
+            Some(("x-72057634818818361", 1))
+        );
         assert_eq!(split("lock-7"), None);
         assert_eq!(split("lock-9999999999"), None);
         assert_eq!(split("é000000000"), None);

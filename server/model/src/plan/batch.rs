@@ -11,7 +11,10 @@ use crate::state::ClusterState;
 
 pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
     if actions.len() > Batch::MAX_ACTIONS {
-        return Err(bad_request(format!("`actions` can have at most {} entries", Batch::MAX_ACTIONS)));
+        return Err(bad_request(format!(
+            "`actions` can have at most {} entries",
+            Batch::MAX_ACTIONS
+        )));
     }
     actions.iter().try_for_each(check_action)?;
     combine(actions, |action| draft(state, action, TakenPolicy::Refuse))
@@ -19,8 +22,14 @@ pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, R
 
 /// Plans one batch of a subtree that `deletable_tree` or `acl_tree` has checked. A batch sets ACLs, or deletes children before their
 /// parents.
-pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    let Action::Batch(batch) = action else { return Err(bad_request("a subtree is changed in batches")) };
+pub fn plan_tree_part(
+    state: &ClusterState,
+    cluster: &str,
+    action: &Action,
+) -> Result<Plan, Refusal> {
+    let Action::Batch(batch) = action else {
+        return Err(bad_request("a subtree is changed in batches"));
+    };
     let draft = combine(&batch.actions, |action| match action {
         Action::Delete(target) => subtree::delete_part(state, target),
         Action::SetAcl(action) => set_acl::set_acl_part(state, action),
@@ -29,10 +38,17 @@ pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> R
     Ok(draft.finish(cluster, action))
 }
 
-fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>) -> Result<Draft, Refusal> {
-    let first = actions.first().ok_or_else(|| bad_request("`actions` must not be empty"))?;
-    let confirm =
-        Confirmation { what: "the number of items".to_owned(), expected: actions.len().to_string() };
+fn combine(
+    actions: &[Action],
+    plan: impl Fn(&Action) -> Result<Draft, Refusal>,
+) -> Result<Draft, Refusal> {
+    let first = actions
+        .first()
+        .ok_or_else(|| bad_request("`actions` must not be empty"))?;
+    let confirm = Confirmation {
+        what: "the number of items".to_owned(),
+        expected: actions.len().to_string(),
+    };
     // ZooKeeper has no transactions for ACLs.
     let is_transaction = !matches!(first, Action::SetAcl(_));
     let guard = match is_transaction {
@@ -46,8 +62,13 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
         if action.name() != first.name() {
             return Err(bad_request("the `actions` must have the same `type`"));
         }
-        if action.target().is_none_or(|target| !known.insert(target.path.clone())) {
-            return Err(bad_request("each of the `actions` must have a different znode"));
+        if action
+            .target()
+            .is_none_or(|target| !known.insert(target.path.clone()))
+        {
+            return Err(bad_request(
+                "each of the `actions` must have a different znode",
+            ));
         }
         let plan = plan(action)?;
         if draft.identities.is_empty() {
@@ -57,14 +78,19 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
             draft.subject = draft.subject.parent().unwrap_or_default();
         }
         for step in plan.steps {
-            let is_known = matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);
+            let is_known =
+                matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);
             if !is_known {
                 draft.steps.push(step);
             }
         }
         draft.identities.extend(plan.identities);
         for warning in plan.warnings {
-            if !draft.warnings.iter().any(|known| known.code == warning.code) {
+            if !draft
+                .warnings
+                .iter()
+                .any(|known| known.code == warning.code)
+            {
                 draft.warnings.push(warning);
             }
         }
@@ -72,7 +98,10 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
     if is_transaction {
         draft.effects.push(PlanMessage::new(
             "all_or_none",
-            format!("The {} actions are executed in one transaction: all of them or none.", actions.len()),
+            format!(
+                "The {} actions are executed in one transaction: all of them or none.",
+                actions.len()
+            ),
         ));
     }
     Ok(draft)
@@ -80,14 +109,17 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
 
 fn check_action(action: &Action) -> Result<(), Refusal> {
     match action {
-        Action::Requeue(requeue) if requeue.to == QueueEnd::Head => {
-            Err(bad_request("only one item can become the first of a queue; requeue the items to the tail"))
-        }
+        Action::Requeue(requeue) if requeue.to == QueueEnd::Head => Err(bad_request(
+            "only one item can become the first of a queue; requeue the items to the tail",
+        )),
         Action::Requeue(_)
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_)
         | Action::Delete(_) => Ok(()),
-        other => Err(bad_request(format!("`{}` cannot be part of a batch", other.name()))),
+        other => Err(bad_request(format!(
+            "`{}` cannot be part of a batch",
+            other.name()
+        ))),
     }
 }

@@ -23,9 +23,16 @@ struct LockCure {
 
 /// The znodes that block the lock at a path, and why the deletion of each cures it.
 pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, String)> {
-    let with_target =
-        |cure: LockCure| Some((target(cure.path.clone(), state.tree.get(&cure.path)?), cure.reason));
-    find_cures(state, lock).into_iter().filter_map(with_target).collect()
+    let with_target = |cure: LockCure| {
+        Some((
+            target(cure.path.clone(), state.tree.get(&cure.path)?),
+            cure.reason,
+        ))
+    };
+    find_cures(state, lock)
+        .into_iter()
+        .filter_map(with_target)
+        .collect()
 }
 
 pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
@@ -40,17 +47,26 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
     if let Some(reason) = lock.recipe.hands_off {
         return Err(not_allowed(reason));
     }
-    let cure = find_cures(state, &lock_path).into_iter().find(|cure| cure.path == target.path);
+    let cure = find_cures(state, &lock_path)
+        .into_iter()
+        .find(|cure| cure.path == target.path);
     let cure = cure.ok_or_else(no_cure)?;
     let contender = LockMember::at(state, &target.path).ok_or_else(no_cure)?;
     contender.check_certain()?;
     let mut draft = contender.draft();
     draft.steps = contender.delete_steps(state)?;
     let still_found = format!("The finding `{}` still exists.", cure.finding);
-    draft.guards.push(PlanMessage::new("still_found", still_found));
-    draft.warnings =
-        vec![PlanMessage::new("cure", cure.reason), PlanMessage::new("no_undo", "This cannot be undone.")];
-    draft.effects = cure.effects.map(|(code, sentence)| PlanMessage::new(code, sentence)).into();
+    draft
+        .guards
+        .push(PlanMessage::new("still_found", still_found));
+    draft.warnings = vec![
+        PlanMessage::new("cure", cure.reason),
+        PlanMessage::new("no_undo", "This cannot be undone."),
+    ];
+    draft.effects = cure
+        .effects
+        .map(|(code, sentence)| PlanMessage::new(code, sentence))
+        .into();
     Ok(draft)
 }
 
@@ -65,7 +81,9 @@ pub(super) fn cure_first(state: &ClusterState, lock: &ZnodePath) -> Option<PlanM
 }
 
 fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
-    let wedged = state.wedged_semaphores().filter(|(semaphore, _)| *semaphore == path);
+    let wedged = state
+        .wedged_semaphores()
+        .filter(|(semaphore, _)| *semaphore == path);
     let leases = wedged.map(|(_, stalled)| LockCure {
         path: stalled.lease.clone(),
         finding: "wedged_semaphore",
@@ -79,7 +97,9 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
             ("queues_again", "The client of this lease notices the deletion, and tries again at the tail.".to_owned()),
         ],
     });
-    let watched = state.watched_locks().filter(|lock| lock.directory.path == path);
+    let watched = state
+        .watched_locks()
+        .filter(|lock| lock.directory.path == path);
     let writers = watched.flat_map(|lock| state.stuck_readers(&lock)).map(|(reader, writer)| LockCure {
         reason: format!(
             "{} watches {}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader looks like \

@@ -23,20 +23,40 @@ pub(super) fn dead_letter(
     item.check_movable()?;
     item.check_not_taken(taken)?;
     let not_item = || not_item(&target.path);
-    let directory = action.to.clone().or_else(|| default_directory(&item.queue_path)).ok_or_else(not_item)?;
+    let directory = action
+        .to
+        .clone()
+        .or_else(|| default_directory(&item.queue_path))
+        .ok_or_else(not_item)?;
     check_directory(state, &directory)?;
-    let letter = directory.child(&letter_name(target)).map_err(|_| not_item())?;
+    let letter = directory
+        .child(&letter_name(target))
+        .map_err(|_| not_item())?;
     if state.tree.get(&letter).is_some() {
         let detail = format!("`{letter}` already exists; delete it if you do not need it");
         return Err(Refusal::new(RefusalCode::Exists, detail));
     }
     let mut draft = item.draft(target)?;
     // The directory itself is always included, because another client may delete it in the meantime.
-    let missing = state.tree.missing_ancestors(&directory).into_iter().chain([directory]);
-    draft.steps.extend(missing.map(|path| Step::CreateDirectory { path, acl_of: item.queue.items.clone() }));
-    draft.steps.push(Step::Rename { from: target.path.clone(), path: letter.clone() });
+    let missing = state
+        .tree
+        .missing_ancestors(&directory)
+        .into_iter()
+        .chain([directory]);
+    draft
+        .steps
+        .extend(missing.map(|path| Step::CreateDirectory {
+            path,
+            acl_of: item.queue.items.clone(),
+        }));
+    draft.steps.push(Step::Rename {
+        from: target.path.clone(),
+        path: letter.clone(),
+    });
     draft.steps.push(Step::CreateOrigin {
-        path: letter.child(DeadLetterOrigin::ZNODE_NAME).map_err(|_| not_item())?,
+        path: letter
+            .child(DeadLetterOrigin::ZNODE_NAME)
+            .map_err(|_| not_item())?,
         of: target.path.clone(),
         queue: item.queue_path.clone(),
         prefix: item.sibling_path(item.name_prefix()?)?,
@@ -58,8 +78,19 @@ pub(super) fn dead_letter(
 /// A sibling of the queue. For a shard it is a sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
 fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
-    let queue = if is_shard { queue.parent()? } else { queue.clone() };
-    queue.parent()?.child(&format!("{}{}", queue.name(), DeadLetterOrigin::DIRECTORY_SUFFIX)).ok()
+    let queue = if is_shard {
+        queue.parent()?
+    } else {
+        queue.clone()
+    };
+    queue
+        .parent()?
+        .child(&format!(
+            "{}{}",
+            queue.name(),
+            DeadLetterOrigin::DIRECTORY_SUFFIX
+        ))
+        .ok()
 }
 
 /// Refuses a directory in which dead letters would do harm.
@@ -103,25 +134,44 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let directory = origin.prefix.parent().unwrap_or_default();
     let mut draft = item.draft(target)?;
     draft.steps.extend([
-        Step::Delete { path: origin_path.clone(), version: origin_znode.stat().version },
-        Step::Move { from: target.path.clone(), prefix: origin.prefix.clone() },
+        Step::Delete {
+            path: origin_path.clone(),
+            version: origin_znode.stat().version,
+        },
+        Step::Move {
+            from: target.path.clone(),
+            prefix: origin.prefix.clone(),
+        },
     ]);
     let sentence = format!(
         "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
         origin.reason
     );
-    draft.warnings.push(PlanMessage::new("handled_again", sentence));
+    draft
+        .warnings
+        .push(PlanMessage::new("handled_again", sentence));
     let sentence = format!("The item goes to the tail of `{directory}`, with a new number.");
-    draft.effects = vec![PlanMessage::new("goes_to_tail", sentence), same_content(item.item.size)];
-    draft.identities.push(expected_znode(&origin_path, origin_znode));
+    draft.effects = vec![
+        PlanMessage::new("goes_to_tail", sentence),
+        same_content(item.item.size),
+    ];
+    draft
+        .identities
+        .push(expected_znode(&origin_path, origin_znode));
     Ok(draft)
 }
 
 /// Refuses an origin to which the item cannot return. The origin is not trusted, because any client may have written it.
 fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), Refusal> {
-    let DeadLetterOrigin { queue: queue_path, origin, prefix, .. } = origin;
-    let is_part =
-        |directory: &ZnodePath| directory == queue_path || directory.parent().as_ref() == Some(queue_path);
+    let DeadLetterOrigin {
+        queue: queue_path,
+        origin,
+        prefix,
+        ..
+    } = origin;
+    let is_part = |directory: &ZnodePath| {
+        directory == queue_path || directory.parent().as_ref() == Some(queue_path)
+    };
     let directory = prefix.parent().filter(|directory| {
         is_part(directory)
             && origin.parent().as_ref() == Some(directory)
@@ -144,7 +194,9 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         }
         // The item came from this empty directory, so it is a queue, unless it is known as a lock.
         None if znode.child_count() == 0 && !znode.is_ephemeral() && !is_lock => Ok(()),
-        _ => Err(not_allowed(format!("`{queue_path}` is no longer the queue from which the item came"))),
+        _ => Err(not_allowed(format!(
+            "`{queue_path}` is no longer the queue from which the item came"
+        ))),
     }
 }
 
@@ -152,7 +204,11 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
 pub(super) fn origin_znode<'a>(item: &QueuedItem<'a>) -> Result<(ZnodePath, &'a Znode), Refusal> {
     let origin = item.znode.child(DeadLetterOrigin::ZNODE_NAME);
     let origin = origin.filter(|origin| origin.child_count() == 0 && item.is_dead_letter());
-    match (origin, item.znode.child_count(), item.item.path.child(DeadLetterOrigin::ZNODE_NAME)) {
+    match (
+        origin,
+        item.znode.child_count(),
+        item.item.path.child(DeadLetterOrigin::ZNODE_NAME),
+    ) {
         (Some(origin), 1, Ok(path)) => Ok((path, origin)),
         _ => Err(not_allowed(
             "only dead letters of this console can be returned, with `origin` and nothing else below them",

@@ -7,10 +7,17 @@ use super::items::{QueuedItem, TakenPolicy};
 use super::{Draft, expected_znode, subtree};
 use crate::state::ClusterState;
 
-pub(super) fn delete(state: &ClusterState, target: &Target, taken: TakenPolicy) -> Result<Draft, Refusal> {
+pub(super) fn delete(
+    state: &ClusterState,
+    target: &Target,
+    taken: TakenPolicy,
+) -> Result<Draft, Refusal> {
     let item = match QueuedItem::of(state, target) {
         // It is not an item, or the console does not act on its queue.
-        Err(Refusal { code: RefusalCode::NotItem | RefusalCode::NotAllowed, .. }) => {
+        Err(Refusal {
+            code: RefusalCode::NotItem | RefusalCode::NotAllowed,
+            ..
+        }) => {
             return subtree::delete(state, target);
         }
         item => item?,
@@ -24,9 +31,15 @@ pub(super) fn delete(state: &ClusterState, target: &Target, taken: TakenPolicy) 
     if item.znode.child_count() > 0 {
         let (path, origin) = origin_znode(&item)?;
         draft.identities.push(expected_znode(&path, origin));
-        draft.steps.push(Step::Delete { path, version: origin.stat().version });
+        draft.steps.push(Step::Delete {
+            path,
+            version: origin.stat().version,
+        });
     }
-    draft.steps.push(Step::Delete { path: target.path.clone(), version: target.version });
+    draft.steps.push(Step::Delete {
+        path: target.path.clone(),
+        version: target.version,
+    });
     draft.effects = vec![
         PlanMessage::new("is_gone", "The item is deleted, and no consumer takes it."),
         PlanMessage::new(

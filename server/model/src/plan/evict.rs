@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::action::{Confirmation, ExcludedZnode, SessionTarget};
-use zooscope_protocol::{Member, MemberState, PlanMessage, Refusal, RefusalCode, SessionId, Step, ZnodePath};
+use zooscope_protocol::{
+    Member, MemberState, PlanMessage, Refusal, RefusalCode, SessionId, Step, ZnodePath,
+};
 
 use super::Draft;
 use super::holder::LockMember;
@@ -19,7 +21,11 @@ struct SessionHoldings<'a> {
 pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draft, Refusal> {
     const MAX_ZNODES: usize = 10_000;
     let mut holdings = SessionHoldings::default();
-    let owned = state.catalog.ephemerals.owned_by(target.session).take(MAX_ZNODES);
+    let owned = state
+        .catalog
+        .ephemerals
+        .owned_by(target.session)
+        .take(MAX_ZNODES);
     // Waiters and members of groups hold nothing.
     let holds = |path: &&ZnodePath| {
         LockMember::at(state, path).is_some_and(|own| own.member.state == MemberState::Holding)
@@ -32,7 +38,11 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
         match holder {
             Ok(holder) => holdings.releasable.push(holder),
             Err(Refusal { code, detail }) => {
-                holdings.excluded.push(ExcludedZnode { path: path.clone(), code, detail });
+                holdings.excluded.push(ExcludedZnode {
+                    path: path.clone(),
+                    code,
+                    detail,
+                });
             }
         }
     }
@@ -64,7 +74,12 @@ impl SessionHoldings<'_> {
                 ),
             });
         };
-        let bytes: usize = self.releasable.iter().flat_map(|(steps, _)| steps).map(step_bytes).sum();
+        let bytes: usize = self
+            .releasable
+            .iter()
+            .flat_map(|(steps, _)| steps)
+            .map(step_bytes)
+            .sum();
         if self.releasable.len() > MAX_HOLDERS || bytes > MAX_BYTES {
             let detail = format!(
                 "session {session} holds {} locks and leases that may be released, which are too many for one transaction. Stop its client, \
@@ -83,13 +98,21 @@ impl SessionHoldings<'_> {
         for (_, holder) in &self.releasable {
             by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
-        let subject = by_lock.keys().next().map(|path| (*path).clone()).unwrap_or_default();
+        let subject = by_lock
+            .keys()
+            .next()
+            .map(|path| (*path).clone())
+            .unwrap_or_default();
         let mut all_effects = Vec::new();
         for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
-            let released: Vec<Member> = holders.iter().map(|holder| holder.member.clone()).collect();
+            let released: Vec<Member> =
+                holders.iter().map(|holder| holder.member.clone()).collect();
             for PlanMessage { code, sentence } in effects(state, path, holders[0].lock, &released) {
                 if code != "session_lives" {
-                    all_effects.push(PlanMessage { code, sentence: format!("At `{path}`: {sentence}") });
+                    all_effects.push(PlanMessage {
+                        code,
+                        sentence: format!("At `{path}`: {sentence}"),
+                    });
                 }
             }
         }
@@ -103,17 +126,28 @@ impl SessionHoldings<'_> {
             "The session stays open, with its other znodes and waits.",
         ));
         let mut known = BTreeSet::new();
-        let warnings = self.releasable.iter().flat_map(|(_, holder)| warnings(state, holder));
-        let mut warnings: Vec<PlanMessage> =
-            warnings.filter(|warning| known.insert(warning.sentence.clone())).collect();
+        let warnings = self
+            .releasable
+            .iter()
+            .flat_map(|(_, holder)| warnings(state, holder));
+        let mut warnings: Vec<PlanMessage> = warnings
+            .filter(|warning| known.insert(warning.sentence.clone()))
+            .collect();
         if !self.excluded.is_empty() {
-            let sentence =
-                format!("{} of its locks are not released. The reasons are listed.", self.excluded.len());
+            let sentence = format!(
+                "{} of its locks are not released. The reasons are listed.",
+                self.excluded.len()
+            );
             warnings.push(PlanMessage::new("left_alone", sentence));
         }
-        let identities = self.releasable.iter().map(|(_, holder)| holder.expected_znode());
-        let confirm =
-            Confirmation { what: "the last 8 digits of the session".to_owned(), expected: session.last8() };
+        let identities = self
+            .releasable
+            .iter()
+            .map(|(_, holder)| holder.expected_znode());
+        let confirm = Confirmation {
+            what: "the last 8 digits of the session".to_owned(),
+            expected: session.last8(),
+        };
         Draft {
             identities: identities.collect(),
             steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),
@@ -141,7 +175,8 @@ impl SessionHoldings<'_> {
 /// The steps in order: first those that precede the transaction, with each parent pinned once.
 fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
-    let steps = steps.filter(|step| !matches!(step, Step::Pin { path, .. } if !pinned.insert(path.clone())));
+    let steps = steps
+        .filter(|step| !matches!(step, Step::Pin { path, .. } if !pinned.insert(path.clone())));
     let mut steps: Vec<Step> = steps.cloned().collect();
     steps.sort_by_key(|step| !matches!(step, Step::Pin { .. } | Step::Touch { .. }));
     steps

@@ -28,9 +28,13 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             "no consumer has taken the item, so it is already available",
         ));
     };
-    let claim_znode = state.tree.get(&claim).ok_or_else(|| not_item(&target.path))?;
-    let connected =
-        state.current_client(session, claim_znode.stat().ctime).and_then(|client| client.connected);
+    let claim_znode = state
+        .tree
+        .get(&claim)
+        .ok_or_else(|| not_item(&target.path))?;
+    let connected = state
+        .current_client(session, claim_znode.stat().ctime)
+        .and_then(|client| client.connected);
     let is_disconnected = connected == Some(false);
     if !is_disconnected && !action.force {
         return Err(owner_alive(session, connected));
@@ -38,19 +42,37 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let version = claim_znode.stat().version;
     let (keep_or_move, effect) = match action.to {
         ReturnPosition::Same => (
-            Step::Check { path: target.path.clone(), version: target.version },
-            PlanMessage::new("given_back", "The item becomes available at its current position."),
+            Step::Check {
+                path: target.path.clone(),
+                version: target.version,
+            },
+            PlanMessage::new(
+                "given_back",
+                "The item becomes available at its current position.",
+            ),
         ),
         ReturnPosition::Tail => (
-            Step::Move { from: target.path.clone(), prefix: tail_prefix(&item, None, None, state.at)? },
-            PlanMessage::new("goes_to_tail", "The item becomes available at the tail, with a new number."),
+            Step::Move {
+                from: target.path.clone(),
+                prefix: tail_prefix(&item, None, None, state.at)?,
+            },
+            PlanMessage::new(
+                "goes_to_tail",
+                "The item becomes available at the tail, with a new number.",
+            ),
         ),
     };
     let mut guards = identity_guards(target);
-    let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
+    let owner = session.map_or_else(
+        || "nobody".to_owned(),
+        |session| format!("session {session}"),
+    );
     guards.push(PlanMessage::new(
         "same_mark",
-        format!("Its claim `{claim}` was created by {owner} in transaction {}.", claim_znode.stat().czxid),
+        format!(
+            "Its claim `{claim}` was created by {owner} in transaction {}.",
+            claim_znode.stat().czxid
+        ),
     ));
     guards.push(PlanMessage::new(
         "touched",
@@ -71,14 +93,23 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     };
     Ok(Draft {
         steps: vec![
-            Step::Touch { path: claim.clone(), version },
+            Step::Touch {
+                path: claim.clone(),
+                version,
+            },
             keep_or_move,
-            Step::Delete { path: claim.clone(), version },
+            Step::Delete {
+                path: claim.clone(),
+                version,
+            },
         ],
         guards,
         warnings: warnings(&item, action, is_disconnected),
         effects: vec![effect, same_content(item.item.size)],
-        identities: vec![expected_znode(&target.path, item.znode), expected_znode(&claim, claim_znode)],
+        identities: vec![
+            expected_znode(&target.path, item.znode),
+            expected_znode(&claim, claim_znode),
+        ],
         ..Draft::new(item.queue_path, confirm)
     })
 }
@@ -125,7 +156,10 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> 
     let mut warnings = vec![
         PlanMessage::new("worked_on_twice", processed_twice),
         PlanMessage::new("old_consumer", old_consumer),
-        PlanMessage::new("no_undo", "This cannot be undone: a claim belongs to the session that created it."),
+        PlanMessage::new(
+            "no_undo",
+            "This cannot be undone: a claim belongs to the session that created it.",
+        ),
     ];
     if action.to == ReturnPosition::Tail {
         warnings.push(age_resets());

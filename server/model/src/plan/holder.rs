@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{Confirmation, ExpectedZnode};
 use zooscope_protocol::{
-    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step, Target,
-    Timestamp, ZnodePath,
+    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step,
+    Target, Timestamp, ZnodePath,
 };
 
 use super::{Draft, check_readable, expected_znode, identity_guards, not_allowed};
@@ -32,12 +32,19 @@ pub(super) struct LockMember<'a> {
 impl<'a> LockMember<'a> {
     pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
         let (lock_path, lock, member) = state.contender(path)?;
-        Some(Self { lock_path, lock, member, znode: state.tree.get(path)? })
+        Some(Self {
+            lock_path,
+            lock,
+            member,
+            znode: state.tree.get(path)?,
+        })
     }
 
     /// The holder with this znode. Errors: it holds nothing, or the console does not act on its lock.
     pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
-        let (lock_path, lock) = state.lock_of(path).ok_or_else(|| not_contender(state, path))?;
+        let (lock_path, lock) = state
+            .lock_of(path)
+            .ok_or_else(|| not_contender(state, path))?;
         if lock.rule.companion_name() == Some(path.name()) {
             return Err(not_allowed(
                 "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each other \
@@ -84,7 +91,9 @@ impl<'a> LockMember<'a> {
                 self.lock.release.waiter_deleted
             )));
         }
-        let directory = state.directory(&self.lock_path).ok_or_else(|| no_lock(&self.member.path))?;
+        let directory = state
+            .directory(&self.lock_path)
+            .ok_or_else(|| no_lock(&self.member.path))?;
         if let Some(end) = self.lock.rule.lease_ended_at(&directory, state.at) {
             return Err(not_allowed(format!(
                 "there is nothing to release: by its holder's clock, the lease ended at {end:#}, and the next client that asks gets it"
@@ -96,7 +105,9 @@ impl<'a> LockMember<'a> {
                  out what it is, and delete it first"
             )));
         }
-        if self.lock.recipe.declared.is_none() && self.check_watches(state) == Some(HolderCheck::Failed) {
+        if self.lock.recipe.declared.is_none()
+            && self.check_watches(state) == Some(HolderCheck::Failed)
+        {
             return Err(self.holder_waits());
         }
         Ok(())
@@ -117,7 +128,11 @@ impl<'a> LockMember<'a> {
     pub(super) fn check_watches(&self, state: &ClusterState) -> Option<HolderCheck> {
         let may_have_owner = self.member.session.is_some() || !self.znode.readable();
         let is_comparable = self.lock.counts.blocked > 0 && may_have_owner;
-        is_comparable.then(|| state.watch_analysis.check_holder(&self.lock_path, &self.member, state.at))
+        is_comparable.then(|| {
+            state
+                .watch_analysis
+                .check_holder(&self.lock_path, &self.member, state.at)
+        })
     }
 
     /// Refuses a lock whose recipe is only likely.
@@ -134,33 +149,50 @@ impl<'a> LockMember<'a> {
 
     /// The draft of an action on this znode. It is confirmed with the name of the lock.
     pub(super) fn draft(&self) -> Draft {
-        let name = if self.lock_path.is_root() { "/" } else { self.lock_path.name() };
+        let name = if self.lock_path.is_root() {
+            "/"
+        } else {
+            self.lock_path.name()
+        };
         Draft {
             guards: identity_guards(&Target::from(&self.member)),
             identities: vec![self.expected_znode()],
-            ..Draft::new(self.lock_path.clone(), Confirmation::by_name("the name of the lock", name))
+            ..Draft::new(
+                self.lock_path.clone(),
+                Confirmation::by_name("the name of the lock", name),
+            )
         }
     }
 
     pub(super) fn expected_znode(&self) -> ExpectedZnode {
         let identity = self.member.identity.clone();
-        ExpectedZnode { identity, ..expected_znode(&self.member.path, self.znode) }
+        ExpectedZnode {
+            identity,
+            ..expected_znode(&self.member.path, self.znode)
+        }
     }
 
     pub(super) fn delete_steps(&self, state: &ClusterState) -> Result<Vec<Step>, Refusal> {
         let (path, version) = (self.member.path.clone(), self.member.version);
-        let delete = Step::Delete { path: path.clone(), version };
+        let delete = Step::Delete {
+            path: path.clone(),
+            version,
+        };
         Ok(match self.lock.release.pin {
             IdentityPin::UniqueName => vec![delete],
             IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
             IdentityPin::Parent => {
-                let parent = path.parent().and_then(|path| Some((state.tree.get(&path)?.stat().czxid, path)));
-                let (czxid, path) =
-                    parent.ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?;
+                let parent = path
+                    .parent()
+                    .and_then(|path| Some((state.tree.get(&path)?.stat().czxid, path)));
+                let (czxid, path) = parent
+                    .ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?;
                 vec![Step::Pin { path, czxid }, delete]
             }
             IdentityPin::Never => {
-                return Err(not_allowed("it is not known how a holder of this recipe reacts"));
+                return Err(not_allowed(
+                    "it is not known how a holder of this recipe reacts",
+                ));
             }
         })
     }
@@ -168,10 +200,14 @@ impl<'a> LockMember<'a> {
     /// The guards of a plan for a holder, besides those of its znode.
     pub(super) fn holder_guards(&self) -> [PlanMessage; 2] {
         let (code, sentence) = match self.lock.release.pin {
-            IdentityPin::UniqueName if self.lock.recipe.declared.is_some() => {
-                ("unique_name", "The declared recipe says that the name is never used twice.")
-            }
-            IdentityPin::UniqueName => ("unique_name", "The name contains a UUID that is never used twice."),
+            IdentityPin::UniqueName if self.lock.recipe.declared.is_some() => (
+                "unique_name",
+                "The declared recipe says that the name is never used twice.",
+            ),
+            IdentityPin::UniqueName => (
+                "unique_name",
+                "The name contains a UUID that is never used twice.",
+            ),
             IdentityPin::Touch | IdentityPin::Never => (
                 "touched",
                 "The znode's own data is written back to it first, and the returned stat is compared with the plan.",
@@ -182,23 +218,39 @@ impl<'a> LockMember<'a> {
             ),
         };
         let holds = format!("{} holds the lock.", self.member.name);
-        [PlanMessage::new("still_holder", holds), PlanMessage::new(code, sentence)]
+        [
+            PlanMessage::new("still_holder", holds),
+            PlanMessage::new(code, sentence),
+        ]
     }
 }
 
 /// The locks of an action that need a new watch report, because the last one is inconclusive or older than `oldest`.
-pub fn unchecked_locks(state: &ClusterState, action: &Action, oldest: Timestamp) -> BTreeSet<ZnodePath> {
+pub fn unchecked_locks(
+    state: &ClusterState,
+    action: &Action,
+    oldest: Timestamp,
+) -> BTreeSet<ZnodePath> {
     const MAX_ZNODES: usize = 10_000;
     let unchecked = |path: &ZnodePath| {
-        let holder = LockMember::holder(state, path).ok().filter(|holder| holder.check_certain().is_ok())?;
-        let is_old = state.watch_analysis.reported_at(&holder.lock_path).is_none_or(|at| at < oldest);
+        let holder = LockMember::holder(state, path)
+            .ok()
+            .filter(|holder| holder.check_certain().is_ok())?;
+        let is_old = state
+            .watch_analysis
+            .reported_at(&holder.lock_path)
+            .is_none_or(|at| at < oldest);
         let check = holder.check_watches(state)?;
         (is_old || check == HolderCheck::Pending).then_some(holder.lock_path)
     };
     match action {
         Action::Release(target) => unchecked(&target.path).into_iter().collect(),
         Action::Evict(target) => {
-            let owned = state.catalog.ephemerals.owned_by(target.session).take(MAX_ZNODES);
+            let owned = state
+                .catalog
+                .ephemerals
+                .owned_by(target.session)
+                .take(MAX_ZNODES);
             owned.filter_map(|(_, path)| unchecked(path)).collect()
         }
         _ => BTreeSet::new(),
@@ -206,7 +258,10 @@ pub fn unchecked_locks(state: &ClusterState, action: &Action, oldest: Timestamp)
 }
 
 fn no_lock(path: &ZnodePath) -> Refusal {
-    Refusal::new(RefusalCode::NoLock, format!("`{path}` is not a contender of a known lock"))
+    Refusal::new(
+        RefusalCode::NoLock,
+        format!("`{path}` is not a contender of a known lock"),
+    )
 }
 
 /// Why a znode that is not a contender is never deleted.
@@ -218,7 +273,10 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
              lock. Release a holder instead",
         );
     }
-    let taken = path.parent().filter(|parent| parent.name() == "taken").and_then(|taken| taken.parent());
+    let taken = path
+        .parent()
+        .filter(|parent| parent.name() == "taken")
+        .and_then(|taken| taken.parent());
     if taken.is_some_and(|queue| state.queue(&queue).is_some()) {
         let detail = "this is a consumer's claim on an item: return the item on the queue's page";
         return Refusal::new(RefusalCode::NoLock, detail);
@@ -227,7 +285,11 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
 }
 
 /// Whether a znode is in the lock in which the waiters of a semaphore queue.
-pub(super) fn is_in_inner_lock(lock: &DetectedLock, lock_path: &ZnodePath, path: &ZnodePath) -> bool {
+pub(super) fn is_in_inner_lock(
+    lock: &DetectedLock,
+    lock_path: &ZnodePath,
+    path: &ZnodePath,
+) -> bool {
     let is_inner = |directory: ZnodePath| {
         directory != *lock_path
             && (directory.name() == "locks" || directory.name().ends_with(INNER_LOCK_SUFFIX))

@@ -15,11 +15,17 @@ pub(super) enum NewName {
     Free(ZnodePath),
 }
 
-pub(super) fn new_item_prefix(queue: &DetectedQueue, put: &Put, now: Timestamp) -> Result<String, Refusal> {
+pub(super) fn new_item_prefix(
+    queue: &DetectedQueue,
+    put: &Put,
+    now: Timestamp,
+) -> Result<String, Refusal> {
     let (priority, due, id) = (put.priority, put.not_before, put.id.as_deref());
     check_options(queue, priority.is_some(), due.is_some())?;
     if id.is_some() && queue.kind != QueueKind::Id {
-        return Err(not_allowed("the items of this queue have no ids; omit `id`"));
+        return Err(not_allowed(
+            "the items of this queue have no ids; omit `id`",
+        ));
     }
     Ok(match (queue.item_kind, queue.kind) {
         (MemberKind::KazooEntry, _) => kazoo_prefix(priority.unwrap_or(100))?,
@@ -27,7 +33,10 @@ pub(super) fn new_item_prefix(queue: &DetectedQueue, put: &Put, now: Timestamp) 
         (MemberKind::CuratorItem, QueueKind::Delay) => delay_prefix(due.unwrap_or(Due::Now), now)?,
         // Curator also replaces these characters.
         (MemberKind::CuratorItem, QueueKind::Id) => {
-            format!("queue-|{}|", id.unwrap_or_default().replace(['/', '|'], "_"))
+            format!(
+                "queue-|{}|",
+                id.unwrap_or_default().replace(['/', '|'], "_")
+            )
         }
         (MemberKind::CuratorItem, _) => "queue-".to_owned(),
         (MemberKind::SimpleItem, _) => "qn-".to_owned(),
@@ -64,7 +73,10 @@ pub(super) fn tail_prefix(
 /// The name that puts an item first, and a message if that changes its priority or time.
 pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMessage>), Refusal> {
     let prefix = item.name_prefix()?;
-    let first = item.items.first().ok_or_else(|| not_item(&item.item.path))?;
+    let first = item
+        .items
+        .first()
+        .ok_or_else(|| not_item(&item.item.path))?;
     if first.name == item.item.name {
         return Err(not_allowed("the item is already the first of this queue"));
     }
@@ -77,7 +89,9 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
         let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;
         return Ok((NewName::Free(path), None));
     }
-    let lower = first.priority.and_then(|priority| i32::try_from(priority).ok()?.checked_sub(1));
+    let lower = first
+        .priority
+        .and_then(|priority| i32::try_from(priority).ok()?.checked_sub(1));
     let name = lower.and_then(|lower| match item.queue.item_kind {
         MemberKind::KazooEntry => Some((lower, kazoo_prefix(lower).ok()?)),
         MemberKind::CuratorItem => Some((lower, priority_prefix(lower))),
@@ -94,11 +108,17 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
         "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
         first.name
     );
-    Ok((NewName::Numbered(item.sibling_path(&name)?), Some(PlanMessage::new("priority_changes", sentence))))
+    Ok((
+        NewName::Numbered(item.sibling_path(&name)?),
+        Some(PlanMessage::new("priority_changes", sentence)),
+    ))
 }
 
 /// A name that sorts right before the first item of a delay queue.
-fn earlier_time(item: &QueuedItem<'_>, first: &Item) -> Result<(NewName, Option<PlanMessage>), Refusal> {
+fn earlier_time(
+    item: &QueuedItem<'_>,
+    first: &Item,
+) -> Result<(NewName, Option<PlanMessage>), Refusal> {
     let time = first.not_before.map(|time| Timestamp(time.0 - 1));
     let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {
         return Err(not_allowed(format!(
@@ -107,21 +127,32 @@ fn earlier_time(item: &QueuedItem<'_>, first: &Item) -> Result<(NewName, Option<
         )));
     };
     let path = item.sibling_path(&time_prefix(time))?;
-    let sentence = format!("The item's time becomes {time}, right before that of {}.", first.name);
-    Ok((NewName::Numbered(path), Some(PlanMessage::new("time_changes", sentence))))
+    let sentence = format!(
+        "The item's time becomes {time}, right before that of {}.",
+        first.name
+    );
+    Ok((
+        NewName::Numbered(path),
+        Some(PlanMessage::new("time_changes", sentence)),
+    ))
 }
 
 /// Refuses a priority or a time if the recipe has none.
 fn check_options(queue: &DetectedQueue, has_priority: bool, has_time: bool) -> Result<(), Refusal> {
     let curator_kind = (queue.item_kind == MemberKind::CuratorItem).then_some(queue.kind);
-    let allows_priority =
-        matches!(queue.item_kind, MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem)
-            || curator_kind == Some(QueueKind::Priority);
+    let allows_priority = matches!(
+        queue.item_kind,
+        MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem
+    ) || curator_kind == Some(QueueKind::Priority);
     if has_priority && !allows_priority {
-        return Err(not_allowed("the items of this queue have no priorities; omit `priority`"));
+        return Err(not_allowed(
+            "the items of this queue have no priorities; omit `priority`",
+        ));
     }
     if has_time && curator_kind != Some(QueueKind::Delay) {
-        return Err(not_allowed("the items of this queue have no time of their own; omit `not_before`"));
+        return Err(not_allowed(
+            "the items of this queue have no time of their own; omit `not_before`",
+        ));
     }
     Ok(())
 }
@@ -135,7 +166,10 @@ fn kazoo_prefix(priority: i32) -> Result<String, Refusal> {
 
 /// Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7. Consumers compare the names as texts.
 fn priority_prefix(priority: i32) -> String {
-    format!("queue-{}{priority:08X}", if priority < 0 { '0' } else { '1' })
+    format!(
+        "queue-{}{priority:08X}",
+        if priority < 0 { '0' } else { '1' }
+    )
 }
 
 /// Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
@@ -148,5 +182,7 @@ fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
     if DELAY_QUEUE_TIMES.contains(&time.0) {
         return Ok(time_prefix(time));
     }
-    Err(bad_request("`not_before` must be in the years 2001 to 2100"))
+    Err(bad_request(
+        "`not_before` must be in the years 2001 to 2100",
+    ))
 }

@@ -37,7 +37,13 @@ impl<'a> QueuedItem<'a> {
         check_allowed(&queue_path, queue)?;
         let items = state.items(queue).ok_or_else(not_item)?;
         let item = items.item(target.path.name()).ok_or_else(not_item)?;
-        Ok(Self { queue_path, queue, items, item, znode })
+        Ok(Self {
+            queue_path,
+            queue,
+            items,
+            item,
+            znode,
+        })
     }
 
     /// The draft of an action on the item. Its transaction fails if a consumer has the item.
@@ -54,7 +60,10 @@ impl<'a> QueuedItem<'a> {
             guards,
             warnings: self.in_flight_warnings(),
             identities: vec![expected_znode(&target.path, self.znode)],
-            ..Draft::new(self.queue_path.clone(), Confirmation::by_name("the item's name", &self.item.name))
+            ..Draft::new(
+                self.queue_path.clone(),
+                Confirmation::by_name("the item's name", &self.item.name),
+            )
         })
     }
 
@@ -78,8 +87,13 @@ impl<'a> QueuedItem<'a> {
     }
 
     pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
-        let claim = self.items.claim(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
-        let Some((claim, session)) = claim else { return Ok(()) };
+        let claim = self
+            .items
+            .claim(&self.item.name)
+            .filter(|_| policy == TakenPolicy::Refuse);
+        let Some((claim, session)) = claim else {
+            return Ok(());
+        };
         let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
         let detail = format!(
             "the item is taken{consumer} (`{claim}`): if it were moved now, it would be processed twice. Wait until the consumer has \
@@ -90,7 +104,9 @@ impl<'a> QueuedItem<'a> {
 
     /// The step that makes the transaction fail if a consumer has the item of this name.
     pub(super) fn try_lock_step(&self, name: &str) -> Result<Option<Step>, Refusal> {
-        let Some(claims) = &self.queue.claims else { return Ok(None) };
+        let Some(claims) = &self.queue.claims else {
+            return Ok(None);
+        };
         let path = claims.child(name).map_err(|_| not_item(&self.item.path))?;
         Ok(Some(Step::TryLock { path }))
     }
@@ -107,7 +123,10 @@ impl<'a> QueuedItem<'a> {
     }
 
     pub(super) fn sibling_path(&self, name: &str) -> Result<ZnodePath, Refusal> {
-        self.queue.items.child(name).map_err(|_| not_item(&self.item.path))
+        self.queue
+            .items
+            .child(name)
+            .map_err(|_| not_item(&self.item.path))
     }
 
     /// Warns that a consumer may be processing the item although the tree does not show it.
@@ -124,7 +143,12 @@ impl<'a> QueuedItem<'a> {
                 "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
             },
         ));
-        if self.queue.recipe.names.contains(&"curator.DistributedQueue") {
+        if self
+            .queue
+            .recipe
+            .names
+            .contains(&"curator.DistributedQueue")
+        {
             warnings.push(PlanMessage::new(
                 "lock_path_unknown",
                 "If this queue was built with a lock path that the console does not see, a consumer may be processing the item, and it is \
@@ -163,12 +187,20 @@ pub(super) fn queue_with_items<'a>(
     state: &'a ClusterState,
     directory: &ZnodePath,
 ) -> Option<(ZnodePath, &'a DetectedQueue)> {
-    [Some(directory.clone()), directory.parent()].into_iter().flatten().find_map(|path| {
-        let queue = state.queue(&path).filter(|queue| queue.items == *directory)?;
-        Some((path, queue))
-    })
+    [Some(directory.clone()), directory.parent()]
+        .into_iter()
+        .flatten()
+        .find_map(|path| {
+            let queue = state
+                .queue(&path)
+                .filter(|queue| queue.items == *directory)?;
+            Some((path, queue))
+        })
 }
 
 pub(super) fn not_item(path: &ZnodePath) -> Refusal {
-    Refusal::new(RefusalCode::NotItem, format!("`{path}` is not an item of a known queue"))
+    Refusal::new(
+        RefusalCode::NotItem,
+        format!("`{path}` is not an item of a known queue"),
+    )
 }

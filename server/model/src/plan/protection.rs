@@ -25,9 +25,14 @@ struct Owner<'a> {
 }
 
 /// Checks that the data of a znode may be replaced, or that it may be deleted. Returns warnings for the operator.
-pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<PlanMessage>, Refusal> {
+pub(super) fn check_change(
+    state: &ClusterState,
+    znode: &ZnodePath,
+) -> Result<Vec<PlanMessage>, Refusal> {
     check_reserved(znode)?;
-    let Some(owner) = owner(state, znode) else { return Ok(Vec::new()) };
+    let Some(owner) = owner(state, znode) else {
+        return Ok(Vec::new());
+    };
     if owner.is_member && owner.hands_off().is_none() {
         let kind = owner.subject.kind();
         let advice = match kind {
@@ -36,17 +41,28 @@ pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Ve
             _ => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
         };
         let path = &owner.path;
-        return Err(not_allowed(format!("`{znode}` belongs to the {kind} `{path}`; {advice} instead")));
+        return Err(not_allowed(format!(
+            "`{znode}` belongs to the {kind} `{path}`; {advice} instead"
+        )));
     }
     Ok(vec![owner.warning()])
 }
 
 /// Checks that an action may create a child of this znode.
-pub(super) fn check_new_child(state: &ClusterState, parent: &ZnodePath) -> Result<Vec<PlanMessage>, Refusal> {
-    let Some(owner) = owner(state, parent) else { return Ok(Vec::new()) };
+pub(super) fn check_new_child(
+    state: &ClusterState,
+    parent: &ZnodePath,
+) -> Result<Vec<PlanMessage>, Refusal> {
+    let Some(owner) = owner(state, parent) else {
+        return Ok(Vec::new());
+    };
     if owner.subject.is_certain() && owner.hands_off().is_none() {
         let (kind, path) = (owner.subject.kind(), &owner.path);
-        let advice = if kind == "queue" { "use the action `put`" } else { "create it elsewhere" };
+        let advice = if kind == "queue" {
+            "use the action `put`"
+        } else {
+            "create it elsewhere"
+        };
         return Err(not_allowed(format!(
             "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
         )));
@@ -61,19 +77,30 @@ pub(super) fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
         Some("zooscope") => "this console",
         Some(_) => return Ok(()),
     };
-    Err(not_allowed(format!("`{path}` belongs to {owner} and cannot be changed here")))
+    Err(not_allowed(format!(
+        "`{path}` belongs to {owner} and cannot be changed here"
+    )))
 }
 
 fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     let mut child = None;
     for directory in successors(Some(znode.clone()), ZnodePath::parent) {
-        let candidates =
-            [Some(directory.clone()), outer_directory(&directory), queue_of_claims(state, &directory)];
+        let candidates = [
+            Some(directory.clone()),
+            outer_directory(&directory),
+            queue_of_claims(state, &directory),
+        ];
         for path in candidates.into_iter().flatten() {
-            let Some(subject) = LockOrQueue::at(state, &path) else { continue };
+            let Some(subject) = LockOrQueue::at(state, &path) else {
+                continue;
+            };
             let is_member = subject.has_member(state, &path, child.as_ref().unwrap_or(&directory));
             if is_member || child.is_none() {
-                return Some(Owner { path, subject, is_member });
+                return Some(Owner {
+                    path,
+                    subject,
+                    is_member,
+                });
             }
         }
         child = Some(directory);
@@ -83,7 +110,9 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
 
 /// The queue whose consumers claim their items in this directory beside it.
 fn queue_of_claims(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
-    let mut names = LOCK_PATH_SUFFIXES.iter().filter_map(|suffix| directory.name().strip_suffix(suffix));
+    let mut names = LOCK_PATH_SUFFIXES
+        .iter()
+        .filter_map(|suffix| directory.name().strip_suffix(suffix));
     names.find_map(|name| {
         let path = directory.parent()?.child(name).ok()?;
         let queue = state.queue(&path)?;
@@ -93,7 +122,10 @@ fn queue_of_claims(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodeP
 
 impl<'a> LockOrQueue<'a> {
     pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
-        state.lock(path).map(Self::Lock).or_else(|| state.queue(path).map(Self::Queue))
+        state
+            .lock(path)
+            .map(Self::Lock)
+            .or_else(|| state.queue(path).map(Self::Queue))
     }
 
     pub(super) fn recipe(self) -> &'a DetectedRecipe {
@@ -110,7 +142,9 @@ impl<'a> LockOrQueue<'a> {
     /// Whether a client holds or waits for the lock, or processes an item of the queue.
     pub(super) fn is_in_use(self) -> bool {
         match self {
-            Self::Lock(lock) => lock.kind != LockKind::Group && lock.counts.held_by + lock.counts.blocked > 0,
+            Self::Lock(lock) => {
+                lock.kind != LockKind::Group && lock.counts.held_by + lock.counts.blocked > 0
+            }
             Self::Queue(queue) => queue.taken_items.in_flight.is_some_and(|count| count > 0),
         }
     }
@@ -128,14 +162,23 @@ impl<'a> LockOrQueue<'a> {
         match self {
             Self::Lock(lock) => {
                 let companion = lock.rule.companion_name();
-                state.directory(path).is_some_and(|directory| lock.rule.member(&directory, znode).is_some())
+                state
+                    .directory(path)
+                    .is_some_and(|directory| lock.rule.member(&directory, znode).is_some())
                     || is_in_inner_lock(lock, path, znode)
                     || is_in(path) && companion == Some(znode.name())
             }
             Self::Queue(queue) => {
-                let is_ephemeral = || state.tree.get(znode).is_some_and(|znode| znode.is_ephemeral());
+                let is_ephemeral = || {
+                    state
+                        .tree
+                        .get(znode)
+                        .is_some_and(|znode| znode.is_ephemeral())
+                };
                 is_in(&queue.items)
-                    && state.items(queue).is_some_and(|items| items.item(znode.name()).is_some())
+                    && state
+                        .items(queue)
+                        .is_some_and(|items| items.item(znode.name()).is_some())
                     || queue.claims.as_ref().is_some_and(is_in) && is_ephemeral()
             }
         }
@@ -161,7 +204,10 @@ impl Owner<'_> {
             return PlanMessage::new(Plan::HANDS_OFF_WARNING, reason);
         }
         let kind = self.subject.kind();
-        let sentence = format!("Clients of the {kind} `{}` may depend on this znode.", self.path);
+        let sentence = format!(
+            "Clients of the {kind} `{}` may depend on this znode.",
+            self.path
+        );
         PlanMessage::new("used_by_clients", sentence)
     }
 }

@@ -11,11 +11,17 @@ use crate::state::ClusterState;
 
 pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
     let queue = state.queue(&put.queue).ok_or_else(|| {
-        Refusal::new(RefusalCode::NoQueue, format!("no queue is recognised at `{}`", put.queue))
+        Refusal::new(
+            RefusalCode::NoQueue,
+            format!("no queue is recognised at `{}`", put.queue),
+        )
     })?;
     check_allowed(&put.queue, queue)?;
     if put.data.0.len() > Put::MAX_DATA {
-        return Err(bad_request(format!("`data` can have at most {} bytes", Put::MAX_DATA)));
+        return Err(bad_request(format!(
+            "`data` can have at most {} bytes",
+            Put::MAX_DATA
+        )));
     }
     match &put.id {
         Some(id) if id.is_empty() || id.len() > Put::MAX_ID || id.chars().any(char::is_control) => {
@@ -30,13 +36,19 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         _ => {}
     }
     let prefix = item_name::new_item_prefix(queue, put, state.at)?;
-    let prefix = queue.items.child(&prefix).map_err(|error| bad_request(format!("`id`: {error}")))?;
+    let prefix = queue
+        .items
+        .child(&prefix)
+        .map_err(|error| bad_request(format!("`id`: {error}")))?;
     let (data, framing) = if queue.item_kind == MemberKind::CuratorItem {
         (framed(&put.data.0), ", including Curator's framing")
     } else {
         (put.data.0.clone(), "")
     };
-    let is_put = PlanMessage::new("is_put", format!("An item of {} bytes is added{framing}.", data.len()));
+    let is_put = PlanMessage::new(
+        "is_put",
+        format!("An item of {} bytes is added{framing}.", data.len()),
+    );
     Ok(Draft {
         steps: vec![Step::Create {
             prefix,
@@ -44,21 +56,37 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
             acl_of: queue.items.clone(),
             mode: CreateMode::Sequential,
         }],
-        guards: vec![PlanMessage::new("same_queue", format!("`{}` is still the same queue.", put.queue))],
+        guards: vec![PlanMessage::new(
+            "same_queue",
+            format!("`{}` is still the same queue.", put.queue),
+        )],
         warnings: vec![PlanMessage::new(
             "is_consumed",
             "A consumer processes the item like any other, so make sure that it does no harm.",
         )],
         effects: vec![
             is_put,
-            PlanMessage::new("acl_of_directory", format!("It gets the ACL of `{}`.", queue.items)),
+            PlanMessage::new(
+                "acl_of_directory",
+                format!("It gets the ACL of `{}`.", queue.items),
+            ),
         ],
-        ..Draft::new(put.queue.clone(), Confirmation::by_name("the name of the queue", put.queue.name()))
+        ..Draft::new(
+            put.queue.clone(),
+            Confirmation::by_name("the name of the queue", put.queue.name()),
+        )
     })
 }
 
 /// The data of one item as Curator's `ItemSerializer` (5.7) writes it.
 fn framed(data: &[u8]) -> Vec<u8> {
     let length = saturating_u32(data.len());
-    [&Item::CURATOR_FRAME[..], &[1], &length.to_be_bytes(), data, &[2]].concat()
+    [
+        &Item::CURATOR_FRAME[..],
+        &[1],
+        &length.to_be_bytes(),
+        data,
+        &[2],
+    ]
+    .concat()
 }

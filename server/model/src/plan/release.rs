@@ -20,7 +20,12 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     draft.guards.extend(holder.holder_guards());
     draft.warnings = warnings(state, &holder);
     draft.warnings.extend(cure_first(state, &holder.lock_path));
-    draft.effects = effects(state, &holder.lock_path, holder.lock, std::slice::from_ref(&holder.member));
+    draft.effects = effects(
+        state,
+        &holder.lock_path,
+        holder.lock,
+        std::slice::from_ref(&holder.member),
+    );
     Ok(draft)
 }
 
@@ -31,7 +36,10 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Pla
         LockKind::Election => "Two leaders may be active at the same time.",
         _ => "Two clients may work at the same time.",
     };
-    let sentence = format!("{risk} {} If that can do harm, stop its process first.", rule.reaction);
+    let sentence = format!(
+        "{risk} {} If that can do harm, stop its process first.",
+        rule.reaction
+    );
     let mut warnings = vec![PlanMessage::new(rule.reaction_code, sentence)];
     warnings.push(match holder.member.session {
         Some(_) => PlanMessage::new("no_undo", "This cannot be undone. The old holder would have to queue again."),
@@ -70,9 +78,14 @@ pub(super) fn effects(
     released: &[Member],
 ) -> Vec<PlanMessage> {
     const MAX_WAITERS: usize = 100;
-    let Some(directory) = state.directory(path) else { return Vec::new() };
+    let Some(directory) = state.directory(path) else {
+        return Vec::new();
+    };
     let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
-    let other_holders = lock.counts.held_by.saturating_sub(saturating_u32(released.len()));
+    let other_holders = lock
+        .counts
+        .held_by
+        .saturating_sub(saturating_u32(released.len()));
     let mut effects = next_holders(lock, &waiters, released.len(), other_holders);
     if released.iter().any(|member| member.session.is_some()) {
         if !lock.release.late_release.is_empty() {
@@ -87,7 +100,12 @@ pub(super) fn effects(
 }
 
 /// The next holders and the remaining waiters.
-fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others: u32) -> Vec<PlanMessage> {
+fn next_holders(
+    lock: &DetectedLock,
+    waiters: &[Member],
+    released: usize,
+    others: u32,
+) -> Vec<PlanMessage> {
     const MAX_NAMED: usize = 3;
     let Some(first) = waiters.first() else {
         let sentence = "No client is waiting. The next one to ask gets the lock.";
@@ -97,17 +115,27 @@ fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others
     let next_count = match lock.kind {
         // A reader can hold beside the remaining readers, a writer cannot.
         LockKind::ReadWrite if others > 0 && first.mode != LockMode::Read => 0,
-        LockKind::ReadWrite if first.mode == LockMode::Read => {
-            waiters.iter().take_while(|waiter| waiter.mode == LockMode::Read).count()
-        }
+        LockKind::ReadWrite if first.mode == LockMode::Read => waiters
+            .iter()
+            .take_while(|waiter| waiter.mode == LockMode::Read)
+            .count(),
         LockKind::Semaphore => released.min(waiters.len()),
         _ => 1,
     };
-    let mut still_waiting = lock.counts.blocked.saturating_sub(saturating_u32(next_count));
+    let mut still_waiting = lock
+        .counts
+        .blocked
+        .saturating_sub(saturating_u32(next_count));
     if next_count == 0 {
-        let readers =
-            if others == 1 { "1 other reader".to_owned() } else { format!("{others} other readers") };
-        let sentence = format!("{} is next and keeps waiting for {readers}.", describe_member(first));
+        let readers = if others == 1 {
+            "1 other reader".to_owned()
+        } else {
+            format!("{others} other readers")
+        };
+        let sentence = format!(
+            "{} is next and keeps waiting for {readers}.",
+            describe_member(first)
+        );
         effects.push(PlanMessage::new("next_still_waits", sentence));
         still_waiting = still_waiting.saturating_sub(1);
     }
@@ -116,13 +144,19 @@ fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others
         effects.push(PlanMessage::new("next_holder", sentence));
     }
     if next_count > MAX_NAMED {
-        let sentence = format!("{} more clients get the lock with them.", next_count - MAX_NAMED);
+        let sentence = format!(
+            "{} more clients get the lock with them.",
+            next_count - MAX_NAMED
+        );
         effects.push(PlanMessage::new("more_next_holders", sentence));
     }
     match still_waiting {
         0 => {}
         1 => effects.push(PlanMessage::new("still_waiting", "1 client keeps waiting.")),
-        count => effects.push(PlanMessage::new("still_waiting", format!("{count} clients keep waiting."))),
+        count => effects.push(PlanMessage::new(
+            "still_waiting",
+            format!("{count} clients keep waiting."),
+        )),
     }
     effects
 }

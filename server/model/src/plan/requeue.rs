@@ -11,14 +11,19 @@ use super::items::{QueuedItem, TakenPolicy};
 use super::{Draft, age_resets, bad_request, same_content};
 use crate::state::ClusterState;
 
-pub(super) fn requeue(state: &ClusterState, requeue: &Requeue, taken: TakenPolicy) -> Result<Draft, Refusal> {
+pub(super) fn requeue(
+    state: &ClusterState,
+    requeue: &Requeue,
+    taken: TakenPolicy,
+) -> Result<Draft, Refusal> {
     let target = &requeue.target;
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
     item.check_not_taken(taken)?;
     let (name, changes) = match requeue.to {
         QueueEnd::Tail => {
-            let prefix = item_name::tail_prefix(&item, requeue.priority, requeue.not_before, state.at)?;
+            let prefix =
+                item_name::tail_prefix(&item, requeue.priority, requeue.not_before, state.at)?;
             (NewName::Numbered(prefix), None)
         }
         QueueEnd::Head if requeue.priority.is_some() || requeue.not_before.is_some() => {
@@ -30,26 +35,40 @@ pub(super) fn requeue(state: &ClusterState, requeue: &Requeue, taken: TakenPolic
     let mut draft = item.draft(target)?;
     let mut warnings = vec![age_resets()];
     match name {
-        NewName::Numbered(prefix) => draft.steps.push(Step::Move { from: target.path.clone(), prefix }),
+        NewName::Numbered(prefix) => draft.steps.push(Step::Move {
+            from: target.path.clone(),
+            prefix,
+        }),
         NewName::Free(path) => {
             if state.tree.get(&path).is_some() {
-                let detail =
-                    format!("`{path}` already exists, and no other name comes before the first item");
+                let detail = format!(
+                    "`{path}` already exists, and no other name comes before the first item"
+                );
                 return Err(Refusal::new(RefusalCode::Exists, detail));
             }
             draft.steps.extend(item.try_lock_step(path.name())?);
-            draft.guards.push(PlanMessage::new("name_is_free", format!("`{path}` does not exist.")));
+            draft.guards.push(PlanMessage::new(
+                "name_is_free",
+                format!("`{path}` does not exist."),
+            ));
             warnings.push(PlanMessage::new(
                 "number_again",
                 "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had the same name.",
             ));
-            draft.steps.push(Step::Rename { from: target.path.clone(), path });
+            draft.steps.push(Step::Rename {
+                from: target.path.clone(),
+                path,
+            });
         }
     }
     warnings.extend(draft.warnings);
     warnings.extend(changes);
     let effects = vec![new_position(&item, requeue), same_content(item.item.size)];
-    Ok(Draft { warnings, effects, ..draft })
+    Ok(Draft {
+        warnings,
+        effects,
+        ..draft
+    })
 }
 
 fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
@@ -57,7 +76,12 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
         return PlanMessage::new("goes_to_head", "The item becomes the first one.");
     }
     let time = requeue.not_before.and_then(|due| due.time());
-    let sentence = match (requeue.priority, time, item.queue.kind, item.items.len().saturating_sub(1)) {
+    let sentence = match (
+        requeue.priority,
+        time,
+        item.queue.kind,
+        item.items.len().saturating_sub(1),
+    ) {
         (Some(priority), ..) => {
             format!("The item gets priority {priority} and becomes the last one with it.")
         }
@@ -65,7 +89,9 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
             format!("Consumers take the item from {time} on, after others with the same time.")
         }
         (.., 0) => "The item remains the only one, with a new number.".to_owned(),
-        (_, _, QueueKind::Priority, _) => "The item becomes the last one with its priority.".to_owned(),
+        (_, _, QueueKind::Priority, _) => {
+            "The item becomes the last one with its priority.".to_owned()
+        }
         (_, _, QueueKind::Delay, _) => {
             "The item keeps its time and is taken after others with the same time.".to_owned()
         }

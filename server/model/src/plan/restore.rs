@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::{Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath};
+use zooscope_protocol::{
+    Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath,
+};
 
 use super::items::{check_allowed, queue_with_items};
 use super::protection::check_change;
@@ -31,7 +33,10 @@ impl Restoration {
             Step::SetAcl { .. } => Some(Self::SetAcl),
             _ => None,
         };
-        plan.steps.iter().find_map(restoration).unwrap_or(Self::Recreate)
+        plan.steps
+            .iter()
+            .find_map(restoration)
+            .unwrap_or(Self::Recreate)
     }
 }
 
@@ -56,8 +61,16 @@ pub fn plan_restore(
 }
 
 fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> {
-    let SavedZnode { path, czxid, version, sha256, size, .. } = saved;
-    let is_unchanged = |stat: &Stat| stat.czxid == *czxid && stat.version == version.wrapping_add(1);
+    let SavedZnode {
+        path,
+        czxid,
+        version,
+        sha256,
+        size,
+        ..
+    } = saved;
+    let is_unchanged =
+        |stat: &Stat| stat.czxid == *czxid && stat.version == version.wrapping_add(1);
     let znode = state.tree.get(path).filter(|znode| is_unchanged(znode.stat())).ok_or_else(|| {
         let detail = format!(
             "`{path}` has changed since, and restoring its old data would overwrite that change; edit the data instead"
@@ -65,7 +78,8 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
         Refusal::new(RefusalCode::Changed, detail)
     })?;
     let current = znode.stat().data_length;
-    let replaced = format!("The current data ({current} bytes) is replaced by the old data ({size} bytes).");
+    let replaced =
+        format!("The current data ({current} bytes) is replaced by the old data ({size} bytes).");
     Ok(Draft {
         warnings: check_change(state, path)?,
         effects: vec![PlanMessage::new("is_replaced", replaced)],
@@ -73,14 +87,20 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
     })
 }
 
-fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -> Result<Draft, Refusal> {
+fn recreate(
+    state: &ClusterState,
+    first: &SavedZnode,
+    deleted: &[&SavedZnode],
+) -> Result<Draft, Refusal> {
     let (mut steps, mut restored) = (Vec::new(), BTreeSet::new());
     let mut subject = first.path.parent().unwrap_or_default();
     let mut warnings: Vec<PlanMessage> = Vec::new();
     for znode in deleted {
         if state.tree.get(&znode.path).is_some() {
-            let detail =
-                format!("`{}` exists, so the deleted znode cannot be restored with its name", znode.path);
+            let detail = format!(
+                "`{}` exists, so the deleted znode cannot be restored with its name",
+                znode.path
+            );
             return Err(Refusal::new(RefusalCode::Exists, detail));
         }
         let parent = znode.path.parent().unwrap_or_default();
@@ -107,12 +127,18 @@ fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -
         });
         restored.insert(&znode.path);
     }
-    let znodes =
-        if deleted.len() == 1 { "The znode is".to_owned() } else { format!("{} znodes are", deleted.len()) };
+    let znodes = if deleted.len() == 1 {
+        "The znode is".to_owned()
+    } else {
+        format!("{} znodes are", deleted.len())
+    };
     Ok(Draft {
         subject,
         steps,
-        guards: vec![PlanMessage::new("name_is_free", "No znode of the same name exists.")],
+        guards: vec![PlanMessage::new(
+            "name_is_free",
+            "No znode of the same name exists.",
+        )],
         warnings,
         effects: vec![
             PlanMessage::new(
@@ -152,10 +178,14 @@ pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Opt
 
 fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {
     let hands_off = check_allowed(path, queue).err();
-    let hands_off = hands_off.map(|refusal| PlanMessage::new(Plan::HANDS_OFF_WARNING, refusal.detail));
+    let hands_off =
+        hands_off.map(|refusal| PlanMessage::new(Plan::HANDS_OFF_WARNING, refusal.detail));
     let is_consumed = PlanMessage::new(
         "is_consumed",
         "A consumer takes the item again. It returns to its old position, before newer items.",
     );
-    hands_off.into_iter().chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed)).collect()
+    hands_off
+        .into_iter()
+        .chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed))
+        .collect()
 }

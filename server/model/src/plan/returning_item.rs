@@ -16,11 +16,21 @@ pub(super) struct FollowedAction {
 }
 
 /// The action for the current znode, if it is about an item that keeps coming back. Refuses it while the item has no znode.
-pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<FollowedAction>, Refusal> {
-    let Some(old) = followed_target(action) else { return Ok(None) };
-    let Some(item) = state.returning_item(&old.path, old.czxid) else { return Ok(None) };
+pub(super) fn follow(
+    state: &ClusterState,
+    action: &Action,
+) -> Result<Option<FollowedAction>, Refusal> {
+    let Some(old) = followed_target(action) else {
+        return Ok(None);
+    };
+    let Some(item) = state.returning_item(&old.path, old.czxid) else {
+        return Ok(None);
+    };
     let Some(data) = &item.data else {
-        return Ok(Some(FollowedAction { action: action.clone(), by_data: false }));
+        return Ok(Some(FollowedAction {
+            action: action.clone(),
+            by_data: false,
+        }));
     };
     // Modified data no longer identifies the item.
     if old.version != 0 {
@@ -30,12 +40,17 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
         let detail = "a consumer has this item at the moment. It keeps coming back, so try again";
         return Err(Refusal::new(RefusalCode::Taken, detail));
     }
-    let path = old.path.parent().and_then(|directory| directory.child(&item.znode.name).ok());
-    let Some((path, znode)) = path.and_then(|path| Some((path.clone(), state.tree.get(&path)?))) else {
+    let path = old
+        .path
+        .parent()
+        .and_then(|directory| directory.child(&item.znode.name).ok());
+    let Some((path, znode)) = path.and_then(|path| Some((path.clone(), state.tree.get(&path)?)))
+    else {
         return Ok(None);
     };
     // The mirror truncates long data, so different items may look the same.
-    if !znode.has_whole_data() || znode.data() != &**data || znode.stat().czxid != item.znode.czxid {
+    if !znode.has_whole_data() || znode.data() != &**data || znode.stat().czxid != item.znode.czxid
+    {
         return Ok(None);
     }
     let action = if znode.stat().czxid == old.czxid {
@@ -43,12 +58,16 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
     } else {
         with_target(action, target(path, znode))
     };
-    Ok(Some(FollowedAction { action, by_data: true }))
+    Ok(Some(FollowedAction {
+        action,
+        by_data: true,
+    }))
 }
 
 /// Whether the action's returning item currently has no znode.
 pub fn is_item_away(state: &ClusterState, action: &Action) -> bool {
-    let item = followed_target(action).and_then(|target| state.returning_item(&target.path, target.czxid));
+    let item =
+        followed_target(action).and_then(|target| state.returning_item(&target.path, target.czxid));
     item.is_some_and(|item| item.away_since.is_some())
 }
 
@@ -57,7 +76,10 @@ pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;
     let (_, queue) = queue_with_items(state, &target.path.parent()?)?;
-    let claim = queue.claims.as_ref().and_then(|claims| state.tree.get(claims)?.child(&item.znode.name));
+    let claim = queue
+        .claims
+        .as_ref()
+        .and_then(|claims| state.tree.get(claims)?.child(&item.znode.name));
     Some(item.away_since.is_none() && claim.is_none())
 }
 
@@ -70,8 +92,14 @@ fn followed_target(action: &Action) -> Option<&Target> {
 
 fn with_target(action: &Action, target: Target) -> Action {
     match action {
-        Action::Requeue(requeue) => Action::Requeue(Requeue { target, ..requeue.clone() }),
-        Action::DeadLetter(letter) => Action::DeadLetter(DeadLetter { target, ..letter.clone() }),
+        Action::Requeue(requeue) => Action::Requeue(Requeue {
+            target,
+            ..requeue.clone()
+        }),
+        Action::DeadLetter(letter) => Action::DeadLetter(DeadLetter {
+            target,
+            ..letter.clone()
+        }),
         Action::Delete(_) => Action::Delete(target),
         other => other.clone(),
     }

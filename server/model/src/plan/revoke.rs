@@ -25,13 +25,24 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let mut draft = holder.draft();
     draft.warnings.extend(check_listener(state, &holder)?);
     if was_asked {
-        let sentence = format!("The holder was already asked at {}, and still has the lock.", stat.mtime);
-        draft.warnings.push(PlanMessage::new("asked_before", sentence));
+        let sentence = format!(
+            "The holder was already asked at {}, and still has the lock.",
+            stat.mtime
+        );
+        draft
+            .warnings
+            .push(PlanMessage::new("asked_before", sentence));
     }
-    draft.steps.push(Step::RequestRelease { path: target.path.clone(), version: target.version });
+    draft.steps.push(Step::RequestRelease {
+        path: target.path.clone(),
+        version: target.version,
+    });
     draft.guards.extend(holder.holder_guards());
     draft.effects = vec![
-        PlanMessage::new("asked", "Curator notifies the program, which decides when to release the lock."),
+        PlanMessage::new(
+            "asked",
+            "Curator notifies the program, which decides when to release the lock.",
+        ),
         PlanMessage::new(
             "watched_for",
             "You will see whether it released the lock within ten seconds. If not, you can release it by force.",
@@ -41,16 +52,27 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 }
 
 /// Checks in the last report of the servers that the owner watches its own znode. Returns a warning if that is unknown.
-fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Option<PlanMessage>, Refusal> {
+fn check_listener(
+    state: &ClusterState,
+    holder: &LockMember<'_>,
+) -> Result<Option<PlanMessage>, Refusal> {
     /// How long a client may take to set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
-    let Member { path, session, created, czxid, .. } = &holder.member;
+    let Member {
+        path,
+        session,
+        created,
+        czxid,
+        ..
+    } = &holder.member;
     let reason = match state.session_report.watches.get(&holder.lock_path) {
         None => {
             "The console cannot tell whether the program listens for the request, because the servers do not report their watches. If it \
              does not listen, nothing happens."
         }
-        Some(watches) if session.is_some_and(|session| watches.contains(session, path)) => return Ok(None),
+        Some(watches) if session.is_some_and(|session| watches.contains(session, path)) => {
+            return Ok(None);
+        }
         Some(watches) if created.millis_until(watches.at) < WATCH_DELAY_MS => {
             "The console cannot tell yet whether the program listens for the request, because it has just acquired the lock. If it does \
              not listen, nothing happens."

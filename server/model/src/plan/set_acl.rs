@@ -8,20 +8,31 @@ use zooscope_protocol::{AclEntry, PlanMessage, Refusal, RefusalCode, Step, Targe
 
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
-use super::{Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed};
+use super::{
+    Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed,
+};
 use crate::state::ClusterState;
 
 const READ: u32 = 1;
 const ADMIN: u32 = 16;
-const PERMISSIONS: [(u32, &str); 5] =
-    [(READ, "read"), (2, "write"), (4, "create"), (8, "delete"), (ADMIN, "administer")];
+const PERMISSIONS: [(u32, &str); 5] = [
+    (READ, "read"),
+    (2, "write"),
+    (4, "create"),
+    (8, "delete"),
+    (ADMIN, "administer"),
+];
 /// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
 const MIN_HASH_LENGTH: usize = 28;
 /// The maximum size of the ACL of a subtree as JSON. A bulk job stores it once for each znode.
 const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
 
 pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
-    let SetAcl { target, acl_version, acl } = action;
+    let SetAcl {
+        target,
+        acl_version,
+        acl,
+    } = action;
     // ZooKeeper treats -1 as any version.
     if *acl_version < 0 {
         return Err(bad_request("`acl_version` must not be negative"));
@@ -31,19 +42,42 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
     let mut warnings = check_change(state, &target.path)?;
     warnings.extend(access_warning(acl));
     let mut guards = identity_guards(target);
-    guards.push(PlanMessage::new("same_acl_version", format!("Its ACL version is {acl_version}.")));
-    Ok(Draft { guards, warnings, effects: effects(acl), ..draft })
+    guards.push(PlanMessage::new(
+        "same_acl_version",
+        format!("Its ACL version is {acl_version}."),
+    ));
+    Ok(Draft {
+        guards,
+        warnings,
+        effects: effects(acl),
+        ..draft
+    })
 }
 
 /// Replaces one ACL of a subtree that was checked as a whole. The data of the znode may have changed.
 pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
-    let SetAcl { target: Target { path, czxid, .. }, acl_version, acl } = action;
+    let SetAcl {
+        target: Target { path, czxid, .. },
+        acl_version,
+        acl,
+    } = action;
     check_acl(acl)?;
-    let znode = state.tree.get(path).filter(|znode| znode.stat().czxid == *czxid).ok_or_else(|| {
-        Refusal::new(RefusalCode::Changed, format!("`{path}` was deleted since, and its ACL with it"))
-    })?;
+    let znode = state
+        .tree
+        .get(path)
+        .filter(|znode| znode.stat().czxid == *czxid)
+        .ok_or_else(|| {
+            Refusal::new(
+                RefusalCode::Changed,
+                format!("`{path}` was deleted since, and its ACL with it"),
+            )
+        })?;
     Ok(Draft {
-        steps: vec![Step::SetAcl { path: path.clone(), acl_version: *acl_version, acl: acl.clone() }],
+        steps: vec![Step::SetAcl {
+            path: path.clone(),
+            acl_version: *acl_version,
+            acl: acl.clone(),
+        }],
         identities: vec![expected_znode(path, znode)],
         ..Draft::for_znode(path)
     })
@@ -51,7 +85,11 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
 
 /// Checks that the ACL of a znode can be set for everything below it, too, and describes the subtree.
 pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
-    let SetAcl { target, acl_version: _, acl } = action;
+    let SetAcl {
+        target,
+        acl_version: _,
+        acl,
+    } = action;
     let path = &target.path;
     check_acl(acl)?;
     // An ACL can always be serialised.
@@ -82,7 +120,11 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
         warnings.push(PlanMessage::new("unreadable", sentence));
     }
     warnings.extend(access_warning(acl));
-    Ok(CheckedTree { znodes, warnings, effects: effects(acl) })
+    Ok(CheckedTree {
+        znodes,
+        warnings,
+        effects: effects(acl),
+    })
 }
 
 /// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
@@ -93,8 +135,15 @@ pub(super) fn restore(
     saved: &[&SavedZnode],
 ) -> Result<Draft, Refusal> {
     let mut draft = Draft {
-        guards: vec![PlanMessage::new("same_acl_version", "No ACL has changed since this action.")],
-        warnings: saved.iter().find_map(|znode| access_warning(&znode.acl)).into_iter().collect(),
+        guards: vec![PlanMessage::new(
+            "same_acl_version",
+            "No ACL has changed since this action.",
+        )],
+        warnings: saved
+            .iter()
+            .find_map(|znode| access_warning(&znode.acl))
+            .into_iter()
+            .collect(),
         effects: match saved {
             [znode] => effects(&znode.acl),
             znodes => {
@@ -104,16 +153,37 @@ pub(super) fn restore(
         },
         ..Draft::for_znode(&first.path)
     };
-    for SavedZnode { path, czxid, version, acl_version, acl, .. } in saved {
-        let target = Target { path: path.clone(), czxid: *czxid, version: *version, session: None };
-        let action = SetAcl { target, acl_version: acl_version.wrapping_add(1), acl: acl.clone() };
+    for SavedZnode {
+        path,
+        czxid,
+        version,
+        acl_version,
+        acl,
+        ..
+    } in saved
+    {
+        let target = Target {
+            path: path.clone(),
+            czxid: *czxid,
+            version: *version,
+            session: None,
+        };
+        let action = SetAcl {
+            target,
+            acl_version: acl_version.wrapping_add(1),
+            acl: acl.clone(),
+        };
         match set_acl_part(state, &action) {
             Ok(part) => {
                 draft.steps.extend(part.steps);
                 draft.identities.extend(part.identities);
             }
             Err(Refusal { code, detail }) => {
-                draft.excluded.push(ExcludedZnode { path: path.clone(), code, detail });
+                draft.excluded.push(ExcludedZnode {
+                    path: path.clone(),
+                    code,
+                    detail,
+                });
             }
         }
     }
@@ -130,7 +200,10 @@ fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
     for entry in acl {
         check_entry(entry)?;
         if !known.insert((&entry.scheme, &entry.id)) {
-            return Err(bad_request(format!("the ACL has two entries for {}; combine them", name(entry))));
+            return Err(bad_request(format!(
+                "the ACL has two entries for {}; combine them",
+                name(entry)
+            )));
         }
     }
     if acl.iter().any(|entry| entry.permissions & ADMIN != 0) {
@@ -142,7 +215,11 @@ fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
 }
 
 fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
-    let AclEntry { scheme, id, permissions } = entry;
+    let AclEntry {
+        scheme,
+        id,
+        permissions,
+    } = entry;
     if !(1..=31).contains(permissions) {
         return Err(bad_request(format!(
             "the `permissions` of {} must be a sum of 1 read, 2 write, 4 create, 8 delete and 16 admin",
@@ -191,16 +268,21 @@ fn check_digest(entry: &AclEntry) -> Result<(), Refusal> {
 }
 
 fn is_ip_range(id: &str) -> bool {
-    let (address, bits) = id.split_once('/').map_or((id, None), |(address, bits)| (address, Some(bits)));
-    let Ok(address) = address.parse::<IpAddr>() else { return false };
+    let (address, bits) = id
+        .split_once('/')
+        .map_or((id, None), |(address, bits)| (address, Some(bits)));
+    let Ok(address) = address.parse::<IpAddr>() else {
+        return false;
+    };
     let max_bits = if address.is_ipv4() { 32 } else { 128 };
     bits.is_none_or(|bits| bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits))
 }
 
 fn access_warning(acl: &[AclEntry]) -> Option<PlanMessage> {
     let keeps_access = READ | ADMIN;
-    let is_safe =
-        acl.iter().any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
+    let is_safe = acl
+        .iter()
+        .any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
     (!is_safe).then(|| {
         PlanMessage::new(
             "console_access",
@@ -221,14 +303,19 @@ fn effects(acl: &[AclEntry]) -> Vec<PlanMessage> {
 }
 
 fn describe(entry: &AclEntry) -> String {
-    let granted = PERMISSIONS.iter().filter(|(bit, _)| entry.permissions & bit != 0);
+    let granted = PERMISSIONS
+        .iter()
+        .filter(|(bit, _)| entry.permissions & bit != 0);
     let granted: Vec<&str> = granted.map(|(_, word)| *word).collect();
     format!("{} may {}", name(entry), granted.join(", "))
 }
 
 /// Without the hash of a password.
 fn name(entry: &AclEntry) -> String {
-    let id =
-        if entry.scheme == "digest" { entry.id.split(':').next().unwrap_or_default() } else { &entry.id };
+    let id = if entry.scheme == "digest" {
+        entry.id.split(':').next().unwrap_or_default()
+    } else {
+        &entry.id
+    };
     format!("`{}:{id}`", entry.scheme)
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use zooscope_protocol::action::Confirmation;
-use zooscope_protocol::{Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath};
+use zooscope_protocol::{
+    Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
+};
 
 use super::protection::{LockOrQueue, check_change};
 use super::restore::enclosing_lock;
@@ -32,17 +34,33 @@ pub struct TreeLimit {
 
 impl TreeLimit {
     /// The largest subtree that one transaction deletes or restores.
-    pub const TRANSACTION: Self = Self { znodes: 1_000, bytes: 512 * 1024 };
-    pub const BULK: Self = Self { znodes: 100_000, bytes: 256 * 1024 * 1024 };
+    pub const TRANSACTION: Self = Self {
+        znodes: 1_000,
+        bytes: 512 * 1024,
+    };
+    pub const BULK: Self = Self {
+        znodes: 100_000,
+        bytes: 256 * 1024 * 1024,
+    };
 }
 
 /// Deletes a znode that has no children.
 pub(super) fn delete(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     if current_znode(state, target)?.child_count() > 0 {
-        let detail = format!("`{}` has children; use `delete_tree` to delete them too", target.path);
+        let detail = format!(
+            "`{}` has children; use `delete_tree` to delete them too",
+            target.path
+        );
         return Err(Refusal::new(RefusalCode::NotEmpty, detail));
     }
-    draft(state, target, TreeLimit { bytes: usize::MAX, ..TreeLimit::TRANSACTION })
+    draft(
+        state,
+        target,
+        TreeLimit {
+            bytes: usize::MAX,
+            ..TreeLimit::TRANSACTION
+        },
+    )
 }
 
 pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
@@ -50,7 +68,10 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
     draft.map_err(|refusal| match refusal.code {
         RefusalCode::DataTooLarge => Refusal::new(
             RefusalCode::UseBulk,
-            format!("{}. A bulk job can delete it in several transactions", refusal.detail),
+            format!(
+                "{}. A bulk job can delete it in several transactions",
+                refusal.detail
+            ),
         ),
         _ => refusal,
     })
@@ -60,14 +81,21 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
 pub(super) fn delete_part(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     let znode = current_znode(state, target)?;
     Ok(Draft {
-        steps: vec![Step::Delete { path: target.path.clone(), version: target.version }],
+        steps: vec![Step::Delete {
+            path: target.path.clone(),
+            version: target.version,
+        }],
         identities: vec![expected_znode(&target.path, znode)],
         ..Draft::for_znode(&target.path)
     })
 }
 
 fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draft, Refusal> {
-    let CheckedTree { znodes, warnings, mut effects } = deletable_tree(state, target, limit)?;
+    let CheckedTree {
+        znodes,
+        warnings,
+        mut effects,
+    } = deletable_tree(state, target, limit)?;
     let delete = |(path, znode): &(ZnodePath, &Znode)| Step::Delete {
         path: path.clone(),
         version: znode.stat().version,
@@ -76,8 +104,14 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
     let mut confirm = Confirmation::by_name("the name of the znode", target.path.name());
     if znodes.len() > 1 {
         let expected = znodes.len().to_string();
-        confirm = Confirmation { what: "the number of znodes".to_owned(), expected };
-        guards.push(PlanMessage::new("same_subtree", "The subtree contains exactly the listed znodes."));
+        confirm = Confirmation {
+            what: "the number of znodes".to_owned(),
+            expected,
+        };
+        guards.push(PlanMessage::new(
+            "same_subtree",
+            "The subtree contains exactly the listed znodes.",
+        ));
         effects.push(PlanMessage::new(
             "all_or_none",
             "They are deleted in one transaction: all of them or none.",
@@ -88,7 +122,10 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
         guards,
         warnings,
         effects,
-        identities: znodes.iter().map(|(path, znode)| expected_znode(path, znode)).collect(),
+        identities: znodes
+            .iter()
+            .map(|(path, znode)| expected_znode(path, znode))
+            .collect(),
         ..Draft::new(target.path.clone(), confirm)
     })
 }
@@ -103,24 +140,34 @@ pub fn deletable_tree<'a>(
     let mut warnings = check_change(state, &target.path)?;
     let too_large = || {
         let (znodes, kib) = (limit.znodes, limit.bytes / 1024);
-        let detail = format!("`{}` has more than {znodes} znodes or {kib} KiB of data", target.path);
+        let detail = format!(
+            "`{}` has more than {znodes} znodes or {kib} KiB of data",
+            target.path
+        );
         Refusal::new(RefusalCode::DataTooLarge, detail)
     };
     if root.descendants() >= limit.znodes as u64 {
         return Err(too_large());
     }
     let znodes: Vec<_> = state.tree.subtree(&target.path).collect();
-    let bytes: usize =
-        znodes.iter().map(|(_, znode)| usize::try_from(znode.stat().data_length).unwrap_or(0)).sum();
+    let bytes: usize = znodes
+        .iter()
+        .map(|(_, znode)| usize::try_from(znode.stat().data_length).unwrap_or(0))
+        .sum();
     if bytes > limit.bytes {
         return Err(too_large());
     }
     if let Some((path, _)) = znodes.iter().find(|(_, znode)| !znode.readable()) {
-        let detail = format!("the console has no READ permission for `{path}`, so it could not restore it");
+        let detail =
+            format!("the console has no READ permission for `{path}`, so it could not restore it");
         return Err(Refusal::new(RefusalCode::NoAuth, detail));
     }
     warnings.extend(check_unused(state, &znodes)?);
-    warnings.extend(recipe_warnings(state, &znodes, "Their clients may fail without them."));
+    warnings.extend(recipe_warnings(
+        state,
+        &znodes,
+        "Their clients may fail without them.",
+    ));
     let mut owners = BTreeMap::<SessionId, usize>::new();
     for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
         *owners.entry(owner).or_default() += 1;
@@ -130,10 +177,16 @@ pub fn deletable_tree<'a>(
         1 => "The znode is".to_owned(),
         count => format!("{count} znodes are"),
     };
-    let mut effects =
-        vec![PlanMessage::new("is_gone", format!("{subject} deleted, with {bytes} bytes of data."))];
+    let mut effects = vec![PlanMessage::new(
+        "is_gone",
+        format!("{subject} deleted, with {bytes} bytes of data."),
+    )];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
-    if target.path.parent().is_some_and(|parent| enclosing_lock(state, &parent).is_some()) {
+    if target
+        .path
+        .parent()
+        .is_some_and(|parent| enclosing_lock(state, &parent).is_some())
+    {
         let sentence = "This cannot be undone: the console does not restore znodes inside a lock.";
         warnings.push(PlanMessage::new("no_undo", sentence));
     } else if owners.values().sum::<usize>() < znodes.len() {
@@ -142,14 +195,23 @@ pub fn deletable_tree<'a>(
             "Data and ACLs are stored with the audit log first, and can be restored from there.",
         ));
     }
-    Ok(CheckedTree { znodes, warnings, effects })
+    Ok(CheckedTree {
+        znodes,
+        warnings,
+        effects,
+    })
 }
 
 /// Refuses a subtree with a lock or queue in use. Only warns if its recipe is uncertain.
-fn check_unused(state: &ClusterState, znodes: &[(ZnodePath, &Znode)]) -> Result<Vec<PlanMessage>, Refusal> {
+fn check_unused(
+    state: &ClusterState,
+    znodes: &[(ZnodePath, &Znode)],
+) -> Result<Vec<PlanMessage>, Refusal> {
     let mut likely = Vec::new();
     for (path, _) in znodes {
-        let Some(subject) = LockOrQueue::at(state, path) else { continue };
+        let Some(subject) = LockOrQueue::at(state, path) else {
+            continue;
+        };
         if subject.recipe().hands_off.is_some() || !subject.is_in_use() {
             continue;
         }
@@ -159,9 +221,13 @@ fn check_unused(state: &ClusterState, znodes: &[(ZnodePath, &Znode)]) -> Result<
                 "queue" => format!("an item of the queue `{path}` is being processed"),
                 _ => format!("the lock `{path}` is held"),
             };
-            return Err(not_allowed(format!("{in_use}; wait until its client is done, or stop the client")));
+            return Err(not_allowed(format!(
+                "{in_use}; wait until its client is done, or stop the client"
+            )));
         }
-        likely.push(format!("It contains `{path}`, which looks like a {kind} in use."));
+        likely.push(format!(
+            "It contains `{path}`, which looks like a {kind} in use."
+        ));
     }
     Ok(hands_off_warnings(likely))
 }
@@ -174,7 +240,9 @@ pub(super) fn recipe_warnings(
 ) -> Vec<PlanMessage> {
     let (mut hands_off, mut others) = (Vec::new(), Vec::new());
     for (path, _) in znodes.iter().skip(1) {
-        let Some(subject) = LockOrQueue::at(state, path) else { continue };
+        let Some(subject) = LockOrQueue::at(state, path) else {
+            continue;
+        };
         match subject.recipe().hands_off {
             Some(reason) => hands_off.push(format!("It contains `{path}`. {reason}")),
             None => others.push(format!("the {} `{path}`", subject.kind())),
@@ -196,8 +264,10 @@ fn hands_off_warnings(sentences: Vec<String>) -> Vec<PlanMessage> {
 fn ephemerals_warning(owners: &BTreeMap<SessionId, usize>) -> Option<PlanMessage> {
     const MAX_SESSIONS: usize = 5;
     let count: usize = owners.values().sum();
-    let sessions: Vec<String> =
-        owners.iter().map(|(session, count)| format!("session {session} owns {count}")).collect();
+    let sessions: Vec<String> = owners
+        .iter()
+        .map(|(session, count)| format!("session {session} owns {count}"))
+        .collect();
     let sentence = format!(
         "{count} of them are ephemeral and cannot be restored, and their clients may still need them: {}.",
         list(&sessions, MAX_SESSIONS)

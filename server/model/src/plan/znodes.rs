@@ -7,7 +7,8 @@ use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{
-    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, target, watchers_effect,
+    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, target,
+    watchers_effect,
 };
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -20,26 +21,50 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     let mut warnings = check_change(state, path)?;
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
-        return Err(Refusal::new(RefusalCode::SameData, format!("`{path}` already has this data")));
+        return Err(Refusal::new(
+            RefusalCode::SameData,
+            format!("`{path}` already has this data"),
+        ));
     }
     if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
-        warnings.push(PlanMessage::new("invalid_json", "The old data is JSON. The new data is not."));
+        warnings.push(PlanMessage::new(
+            "invalid_json",
+            "The old data is JSON. The new data is not.",
+        ));
     }
-    let replaced = format!("{} bytes of data are replaced by {}.", znode.stat().data_length, data.len());
+    let replaced = format!(
+        "{} bytes of data are replaced by {}.",
+        znode.stat().data_length,
+        data.len()
+    );
     let mut effects = vec![PlanMessage::new("is_replaced", replaced)];
     effects.extend(watchers_effect(state, |watched| watched == path));
     effects.push(PlanMessage::new(
         "can_be_restored",
         "The old data is stored with the audit log first, and can be restored from there.",
     ));
-    let draft = replace_data(path, znode, hex::encode(Sha256::digest(data)), saturating_u32(data.len()));
-    Ok(Draft { warnings, effects, ..draft })
+    let draft = replace_data(
+        path,
+        znode,
+        hex::encode(Sha256::digest(data)),
+        saturating_u32(data.len()),
+    );
+    Ok(Draft {
+        warnings,
+        effects,
+        ..draft
+    })
 }
 
 /// The draft that writes the data with this hash and size, unless the znode changes first.
 pub(super) fn replace_data(path: &ZnodePath, znode: &Znode, sha256: String, size: u32) -> Draft {
     Draft {
-        steps: vec![Step::SetData { path: path.clone(), version: znode.stat().version, sha256, size }],
+        steps: vec![Step::SetData {
+            path: path.clone(),
+            version: znode.stat().version,
+            sha256,
+            size,
+        }],
         guards: identity_guards(&target(path.clone(), znode)),
         identities: vec![expected_znode(path, znode)],
         ..Draft::for_znode(path)
@@ -51,23 +76,37 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     check_reserved(path)?;
     check_size(&data.0)?;
     if path.depth() > Tree::MAX_DEPTH {
-        return Err(not_allowed(format!("the console does not show znodes below level {}", Tree::MAX_DEPTH)));
+        return Err(not_allowed(format!(
+            "the console does not show znodes below level {}",
+            Tree::MAX_DEPTH
+        )));
     }
     let is_sequential = *mode == CreateMode::Sequential;
     if !is_sequential && state.tree.get(path).is_some() {
-        return Err(Refusal::new(RefusalCode::Exists, format!("`{path}` already exists")));
+        return Err(Refusal::new(
+            RefusalCode::Exists,
+            format!("`{path}` already exists"),
+        ));
     }
     let missing = state.tree.missing_ancestors(path);
     let parent = missing.first().unwrap_or(path).parent().unwrap_or_default();
-    if let Some(session) = state.tree.get(&parent).and_then(|parent| parent.stat().owner()) {
-        let detail =
-            format!("`{parent}` is an ephemeral znode of session {session}, which cannot have children");
+    if let Some(session) = state
+        .tree
+        .get(&parent)
+        .and_then(|parent| parent.stat().owner())
+    {
+        let detail = format!(
+            "`{parent}` is an ephemeral znode of session {session}, which cannot have children"
+        );
         return Err(not_allowed(detail));
     }
     let mut warnings = check_new_child(state, &parent)?;
     let mut effects = vec![PlanMessage::new(
         "is_created",
-        format!("A znode with {} bytes of data and the ACL of `{parent}` is created.", data.0.len()),
+        format!(
+            "A znode with {} bytes of data and the ACL of `{parent}` is created.",
+            data.0.len()
+        ),
     )];
     if !missing.is_empty() {
         let sentence = format!("Its missing parents are created, too: {}.", missing.len());
@@ -80,7 +119,10 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
             "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.",
         ));
     }
-    let directories = missing.into_iter().map(|path| Step::CreateDirectory { path, acl_of: parent.clone() });
+    let directories = missing.into_iter().map(|path| Step::CreateDirectory {
+        path,
+        acl_of: parent.clone(),
+    });
     let mut steps: Vec<Step> = directories.collect();
     steps.push(Step::Create {
         prefix: path.clone(),
@@ -91,7 +133,11 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     let guard = PlanMessage::new("name_is_free", "No znode of the same name exists.");
     Ok(Draft {
         steps,
-        guards: if is_sequential { Vec::new() } else { vec![guard] },
+        guards: if is_sequential {
+            Vec::new()
+        } else {
+            vec![guard]
+        },
         warnings,
         effects,
         ..Draft::for_znode(path)
@@ -110,7 +156,10 @@ fn lifetime(mode: CreateMode) -> Result<Option<String>, Refusal> {
             "ZooKeeper deletes it if it has no children and its data has not changed for {millis} ms."
         )),
         CreateMode::Ttl(_) => {
-            return Err(bad_request(format!("`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS)));
+            return Err(bad_request(format!(
+                "`ttl` must be 1 to {} milliseconds",
+                CreateMode::MAX_TTL_MS
+            )));
         }
     })
 }
@@ -119,7 +168,11 @@ fn check_size(data: &[u8]) -> Result<(), Refusal> {
     if data.len() <= SetData::MAX_DATA {
         return Ok(());
     }
-    let detail = format!("the data has {} bytes, but at most {} are allowed", data.len(), SetData::MAX_DATA);
+    let detail = format!(
+        "the data has {} bytes, but at most {} are allowed",
+        data.len(),
+        SetData::MAX_DATA
+    );
     Err(Refusal::new(RefusalCode::DataTooLarge, detail))
 }
 

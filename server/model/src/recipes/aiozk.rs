@@ -45,7 +45,9 @@ pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
     structure: Structure::Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
     layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
-    hands_off: Some("An aiozk lease ends by itself at the time in its data, and nobody waits for it."),
+    hands_off: Some(
+        "An aiozk lease ends by itself at the time in its data, and nobody waits for it.",
+    ),
     release: RELEASE,
     ..Recipe::DEFAULT
 };
@@ -62,7 +64,10 @@ pub(super) const PARTY: Recipe = Recipe {
 /// `sentinel` is created as soon as there are enough participants.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["aiozk.DoubleBarrier"],
-    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
+    structure: Structure::Lock(
+        LockKind::Barrier,
+        HolderRule::Barrier(MemberKind::AiozkWorker),
+    ),
     layout: "`worker-<32 hex>-<seq>` ephemeral for each participant. All wait for `sentinel`, which is created once there are enough.",
     ..super::DOUBLE_BARRIER
 };

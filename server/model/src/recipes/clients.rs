@@ -91,7 +91,10 @@ pub(super) const RUBY_SHARED_LOCK: Recipe = Recipe {
 /// shown as waiting.
 pub(super) const RUBY_SEMAPHORE: Recipe = Recipe {
     names: &["zk-ruby.Semaphore"],
-    structure: Structure::Lock(LockKind::Semaphore, HolderRule::Group(MemberKind::RubySemaphore)),
+    structure: Structure::Lock(
+        LockKind::Semaphore,
+        HolderRule::Group(MemberKind::RubySemaphore),
+    ),
     confidence: Confidence::Likely,
     layout: "`sem<seq>` ephemeral. The number of holders is not stored.",
     ..Recipe::DEFAULT
@@ -110,7 +113,10 @@ pub(super) const RUBY_ELECTION: Recipe = Recipe {
 /// when it is done.
 pub(super) const RUBY_QUEUE: Recipe = Recipe {
     names: &["zk-ruby.MessageQueue"],
-    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::RubyMessage)),
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::RubyMessage),
+    ),
     confidence: Confidence::Likely,
     layout: "`_zkqueues/<queue>/message<seq>` persistent.",
     matches: |directory| directory.is_below("_zkqueues"),
@@ -120,7 +126,12 @@ pub(super) const RUBY_QUEUE: Recipe = Recipe {
 /// Symfony's Lock with its `ZookeeperStore` (PHP), 6. Clients do not queue: they try again.
 pub(super) const SYMFONY_LOCK: Recipe = Recipe {
     names: &["symfony.ZookeeperStore"],
-    structure: Structure::Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
+    structure: Structure::Lock(
+        LockKind::Mutex,
+        HolderRule::Znode {
+            mode: LockMode::Exclusive,
+        },
+    ),
     confidence: Confidence::Likely,
     layout: "One ephemeral znode with a token of 32 bytes in base64 as data: its creator holds.",
     matches: |directory| {
@@ -147,7 +158,9 @@ pub(super) fn is_k3zkutil_lock(znode: &Znode) -> bool {
     }
     let fields = serde_json::from_slice::<Map<String, Value>>(data);
     fields.is_ok_and(|fields| {
-        fields.len() == 2 && fields.contains_key("val") && fields.get("id").is_some_and(Value::is_string)
+        fields.len() == 2
+            && fields.contains_key("val")
+            && fields.get("id").is_some_and(Value::is_string)
     })
 }
 

@@ -24,7 +24,11 @@ pub(super) const LOCK_RELEASE: ReleaseRule = ReleaseRule {
 /// The data is the client's address, a custom value, or empty if the lock is revocable. Curator sorts *all* children by the text after
 /// `lock-`, or else by the whole name. The first one holds. A waiter watches its predecessor.
 pub(super) const MUTEX: Recipe = Recipe {
-    names: &["curator.InterProcessMutex", "curator.LeaderSelector", "zookeeper-client.Lock"],
+    names: &[
+        "curator.InterProcessMutex",
+        "curator.LeaderSelector",
+        "zookeeper-client.Lock",
+    ],
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`_c_<uuid>-lock-<seq>` ephemeral: the lowest number holds.",
     release: LOCK_RELEASE,
@@ -37,7 +41,11 @@ pub(super) const MUTEX: Recipe = Recipe {
 /// The lowest number holds, whichever client created it. Curator sorts by the text after the last `lock-`
 /// (`StandardLockInternalsDriver.standardFixForSorting`), go-zookeeper by the number there. Other programs may ignore foreign znodes.
 pub(super) const MIXED_LOCK: Recipe = Recipe {
-    names: &["curator.InterProcessMutex", "go-zookeeper.Lock", "zookeeper-client.Lock"],
+    names: &[
+        "curator.InterProcessMutex",
+        "go-zookeeper.Lock",
+        "zookeeper-client.Lock",
+    ],
     structure: Structure::Lock(LockKind::Mutex, HolderRule::FirstOfSeveral),
     confidence: Confidence::Likely,
     layout: "`…lock-<seq>` ephemeral of several libraries in one directory: the lowest number holds.",
@@ -52,7 +60,10 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessReadWriteLock"],
     structure: Structure::Lock(
         LockKind::ReadWrite,
-        HolderRule::ReadWrite { members: MemberKind::CuratorReadWrite, readers: ReaderRule::Curator },
+        HolderRule::ReadWrite {
+            members: MemberKind::CuratorReadWrite,
+            readers: ReaderRule::Curator,
+        },
     ),
     layout: "`_c_<uuid>-__READ__<seq>` and `_c_<uuid>-__WRIT__<seq>` ephemeral, in one queue.",
     release: LOCK_RELEASE,
@@ -89,7 +100,10 @@ pub(super) const LEADER_LATCH: Recipe = Recipe {
 /// first in `locks`, and was created after that session queued. The maximum number of leases is not stored. Deleting a znode of `locks`
 /// blocks the semaphore forever.
 pub(super) const SEMAPHORE: Recipe = Recipe {
-    names: &["curator.InterProcessSemaphoreV2", "curator.InterProcessSemaphoreMutex"],
+    names: &[
+        "curator.InterProcessSemaphoreV2",
+        "curator.InterProcessSemaphoreMutex",
+    ],
     structure: Structure::Lock(LockKind::Semaphore, HolderRule::CuratorSemaphore),
     layout: "`leases/_c_<uuid>-lease-<seq>` for each holder; waiters in `locks/_c_<uuid>-lock-<seq>`.",
     release: ReleaseRule {
@@ -114,7 +128,10 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
 /// Counts Curator's znodes and other children, first in `leases`, then in `locks`. A semaphore may have other children: if it were not
 /// recognised, its inner lock could be released by mistake.
 fn semaphore_parts(directory: &Directory<'_>) -> Option<[(usize, usize); 2]> {
-    directory.parts([("leases", MemberKind::CuratorLease), ("locks", MemberKind::CuratorLock)])
+    directory.parts([
+        ("leases", MemberKind::CuratorLease),
+        ("locks", MemberKind::CuratorLock),
+    ])
 }
 
 pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
@@ -127,13 +144,22 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
 /// they are in a directory `locks` there (`ZooKeeperStateHandleStore`).
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["curator.DistributedDoubleBarrier"],
-    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::CuratorParticipant)),
+    structure: Structure::Lock(
+        LockKind::Barrier,
+        HolderRule::Barrier(MemberKind::CuratorParticipant),
+    ),
     layout: "`<uuid>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
     matches: |directory| {
         // `ObjectStreamConstants`.
         let is_java_object = |znode: &Znode| znode.data().starts_with(&[0xac, 0xed]);
-        let parent = || directory.path.parent().and_then(|path| directory.tree.get(&path));
-        let in_flink_locks = directory.path.name() == "locks" && parent().is_some_and(is_java_object);
+        let parent = || {
+            directory
+                .path
+                .parent()
+                .and_then(|path| directory.tree.get(&path))
+        };
+        let in_flink_locks =
+            directory.path.name() == "locks" && parent().is_some_and(is_java_object);
         !is_java_object(directory.znode) && !in_flink_locks
     },
     ..super::DOUBLE_BARRIER
@@ -151,10 +177,15 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
     layout: "Only ephemeral children without a number, from at least two sessions.",
     matches: |directory| {
         // Curator's `ServiceDiscovery` (5.4) writes a `serviceType`. Each child may also be a lock by itself.
-        let is_member = |znode: &Znode| !znode.data_contains("\"serviceType\"") && !is_single_lock(znode);
+        let is_member =
+            |znode: &Znode| !znode.data_contains("\"serviceType\"") && !is_single_lock(znode);
         directory.all_are(MemberKind::Ephemeral)
-            && directory.members(MemberKind::Ephemeral).is_some_and(Members::has_several_sessions)
-            && directory.first_member(MemberKind::Ephemeral).is_some_and(is_member)
+            && directory
+                .members(MemberKind::Ephemeral)
+                .is_some_and(Members::has_several_sessions)
+            && directory
+                .first_member(MemberKind::Ephemeral)
+                .is_some_and(is_member)
     },
     ..Recipe::DEFAULT
 };
@@ -175,8 +206,14 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
     layout: "`queue-<uuid>/queue-<seq>` persistent, data framed: each directory is a shard.",
     matches: |directory| {
         let is_plain = |items: &Members| items.count_of_shape(ItemNameShape::Plain) == items.len();
-        directory.path.name().strip_prefix("queue-").is_some_and(is_uuid)
-            && directory.members(MemberKind::CuratorItem).is_some_and(is_plain)
+        directory
+            .path
+            .name()
+            .strip_prefix("queue-")
+            .is_some_and(is_uuid)
+            && directory
+                .members(MemberKind::CuratorItem)
+                .is_some_and(is_plain)
     },
     ..QUEUE
 };
@@ -214,5 +251,7 @@ pub(super) const DELAY_QUEUE: Recipe = Recipe {
 };
 
 fn count_of_shape(directory: &Directory<'_>, shape: ItemNameShape) -> usize {
-    directory.members(MemberKind::CuratorItem).map_or(0, |items| items.count_of_shape(shape))
+    directory
+        .members(MemberKind::CuratorItem)
+        .map_or(0, |items| items.count_of_shape(shape))
 }

@@ -23,7 +23,10 @@ pub(super) const SOLR_ELECTION: Recipe = Recipe {
 /// Requests to Solr's overseer (`OverseerTaskQueue`). The answer has the number of the request.
 pub(super) const SOLR_TASK_QUEUE: Recipe = Recipe {
     names: &["solr.OverseerTaskQueue"],
-    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::SimpleItem),
+    ),
     layout: "`collection-queue-work/qn-<seq>` persistent, and `qnr-<same number>` ephemeral where its sender waits for the answer.",
     hands_off: Some(
         "It is a queue of Solr's overseer: the sender of a request waits for an answer with the same number, so a request that gets another \
@@ -42,14 +45,18 @@ pub(super) const SOLR_STATE_QUEUE: Recipe = Recipe {
 };
 
 fn is_task_queue(directory: &Directory<'_>) -> bool {
-    directory.members(MemberKind::SolrResponse).is_some() || directory.path.name() == "collection-queue-work"
+    directory.members(MemberKind::SolrResponse).is_some()
+        || directory.path.name() == "collection-queue-work"
 }
 
 /// `ReplicatedMergeTreeQueue`: the pending fetches, merges and mutations of a replica. Its depth is the replica's lag. `log`, `blocks`,
 /// `block_numbers`, `mutations` and `temp` are internal, not queues.
 pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
     names: &["clickhouse.ReplicationQueue"],
-    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseEntry)),
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::ClickhouseEntry),
+    ),
     layout: "`replicas/<replica>/queue/queue-<seq>` persistent, data that begins with `format version: `.",
     hands_off: Some(
         "It is the replication queue of a ClickHouse replica: a change here lets replicas diverge. Use SYSTEM SYNC REPLICA or SYSTEM RESTART \
@@ -63,7 +70,10 @@ pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
 /// `DDLWorker`. In the children `active` and `finished` of a query each host reports its progress. A finished query is deleted later.
 pub(super) const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
     names: &["clickhouse.DDLWorker"],
-    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseQuery)),
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::ClickhouseQuery),
+    ),
     layout: "`task_queue/ddl/query-<seq>` persistent, data that begins with `version: `.",
     hands_off: Some(
         "It is ClickHouse's log of distributed DDL, which every host reads for itself: a query that gets another number runs again, and one \
@@ -98,7 +108,9 @@ pub(super) const VITESS_LOCK: Recipe = Recipe {
     ),
     directory: &["locks"],
     matches: |directory| {
-        directory.first_member(MemberKind::BareLock).is_some_and(|first| first.data_contains("\"HostName\""))
+        directory
+            .first_member(MemberKind::BareLock)
+            .is_some_and(|first| first.data_contains("\"HostName\""))
     },
     ..Recipe::DEFAULT
 };

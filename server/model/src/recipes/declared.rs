@@ -33,13 +33,23 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         Structure::Queue(..) => (!declared.is_numbered).then_some(NO_SEQUENCE),
     };
     let release = ReleaseRule {
-        pin: if unique_names { IdentityPin::UniqueName } else { IdentityPin::Parent },
+        pin: if unique_names {
+            IdentityPin::UniqueName
+        } else {
+            IdentityPin::Parent
+        },
         revoke: Err("A declared recipe does not describe how to ask its program to release."),
         waiter_deleted: "It is not known how the program reacts if its znode is deleted while it waits.",
         ..ReleaseRule::UNKNOWN
     };
-    Recipe { structure, confidence: Confidence::Declared, hands_off, release, ..Recipe::DEFAULT }
-        .apply(directory)
+    Recipe {
+        structure,
+        confidence: Confidence::Declared,
+        hands_off,
+        release,
+        ..Recipe::DEFAULT
+    }
+    .apply(directory)
 }
 
 fn structure(declared: &DeclaredRecipe) -> Structure {
@@ -51,7 +61,10 @@ fn structure(declared: &DeclaredRecipe) -> Structure {
         DeclaredKind::ReadWrite => Structure::read_write(members),
         DeclaredKind::Semaphore => {
             let capacity = declared.declaration().capacity.unwrap_or(1);
-            Structure::Lock(LockKind::Semaphore, HolderRule::FirstFew { members, capacity })
+            Structure::Lock(
+                LockKind::Semaphore,
+                HolderRule::FirstFew { members, capacity },
+            )
         }
         DeclaredKind::Group => Structure::group(members),
         DeclaredKind::Queue => queue(QueueKind::Fifo),

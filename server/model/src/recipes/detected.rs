@@ -10,7 +10,9 @@ use zooscope_protocol::{
 use super::{QueueLayout, Recipe, ReleaseRule, names_of};
 use crate::directory_findings;
 use crate::holders::{HolderRule, LockCounts};
-use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX, sequence};
+use crate::members::{
+    DeclaredRecipe, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX, sequence,
+};
 use crate::saturating_u32;
 use crate::tree::Znode;
 
@@ -72,20 +74,43 @@ impl Detection {
             Self::Lock(lock) => lock.rule.directories(directory.path),
             Self::Queue(queue) => vec![queue.items.clone()],
         };
-        directories.iter().filter_map(|path| directory.tree.get(path)).all(Znode::readable)
+        directories
+            .iter()
+            .filter_map(|path| directory.tree.get(path))
+            .all(Znode::readable)
     }
 }
 
 impl DetectedRecipe {
     fn new(recipe: &Recipe, directory: &Directory<'_>) -> Self {
-        let &Recipe { names, hands_off, layout, .. } = recipe;
-        let confidence = if (recipe.is_certain)(directory) { recipe.confidence } else { Confidence::Likely };
-        let declared = directory.declared().filter(|_| confidence == Confidence::Declared).cloned();
-        Self { names, declared, confidence, hands_off, layout }
+        let &Recipe {
+            names,
+            hands_off,
+            layout,
+            ..
+        } = recipe;
+        let confidence = if (recipe.is_certain)(directory) {
+            recipe.confidence
+        } else {
+            Confidence::Likely
+        };
+        let declared = directory
+            .declared()
+            .filter(|_| confidence == Confidence::Declared)
+            .cloned();
+        Self {
+            names,
+            declared,
+            confidence,
+            hands_off,
+            layout,
+        }
     }
 
     pub(crate) fn libraries(&self) -> RecipeNames {
-        self.declared.as_ref().map_or_else(|| names_of(self.names), |declared| declared.recipe())
+        self.declared
+            .as_ref()
+            .map_or_else(|| names_of(self.names), |declared| declared.recipe())
     }
 
     /// How it was recognised, as a sentence.
@@ -101,13 +126,22 @@ impl DetectedRecipe {
 }
 
 impl DetectedLock {
-    pub(super) fn new(directory: &Directory<'_>, recipe: &Recipe, kind: LockKind, rule: HolderRule) -> Self {
+    pub(super) fn new(
+        directory: &Directory<'_>,
+        recipe: &Recipe,
+        kind: LockKind,
+        rule: HolderRule,
+    ) -> Self {
         Self {
             recipe: DetectedRecipe::new(recipe, directory),
             kind,
             capacity: rule.capacity(directory),
             rule,
-            release: if kind == LockKind::Group { ReleaseRule::GROUP_MEMBER } else { recipe.release },
+            release: if kind == LockKind::Group {
+                ReleaseRule::GROUP_MEMBER
+            } else {
+                recipe.release
+            },
             counts: rule.counts(directory),
             findings: directory_findings::of_lock(directory, &rule),
         }
@@ -115,7 +149,11 @@ impl DetectedLock {
 
     /// The same lock without contenders.
     pub(crate) fn idle(&self) -> Self {
-        Self { counts: LockCounts::default(), findings: Vec::new(), ..self.clone() }
+        Self {
+            counts: LockCounts::default(),
+            findings: Vec::new(),
+            ..self.clone()
+        }
     }
 
     /// Whether the directory has no members. The companion that some recipes create beside them may remain: the last participant of a
@@ -135,10 +173,15 @@ impl DetectedQueue {
         layout: QueueLayout,
     ) -> Option<Self> {
         let (items, item_kind, claims) = layout.locate(directory)?;
-        let members = directory.member_indexes.get(&items).and_then(|index| index.members(item_kind));
+        let members = directory
+            .member_indexes
+            .get(&items)
+            .and_then(|index| index.members(item_kind));
         let first = members.and_then(|members| members.in_creation_order().next());
         let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
-        let taken_items = claims.as_ref().and_then(|claims| TakenItems::scan(directory, &items, claims));
+        let taken_items = claims
+            .as_ref()
+            .and_then(|claims| TakenItems::scan(directory, &items, claims));
 
         let mut recipe = DetectedRecipe::new(recipe, directory);
         // Only the data tells the items of Curator from those of ClickHouse.
@@ -153,7 +196,9 @@ impl DetectedQueue {
             depth: saturating_u32(members.map_or(0, Members::len)),
             taken_items: taken_items.unwrap_or_default(),
             oldest: oldest.map(|item| item.stat().ctime),
-            findings: directory_findings::foreign_item(directory, &items, item_kind).into_iter().collect(),
+            findings: directory_findings::foreign_item(directory, &items, item_kind)
+                .into_iter()
+                .collect(),
             items,
             claims,
         })
@@ -171,7 +216,11 @@ impl DetectedQueue {
     pub(crate) fn idle(&self) -> Self {
         Self {
             depth: 0,
-            taken_items: self.taken_items.in_flight.map(|_| TakenItems::NONE).unwrap_or_default(),
+            taken_items: self
+                .taken_items
+                .in_flight
+                .map(|_| TakenItems::NONE)
+                .unwrap_or_default(),
             oldest: None,
             findings: Vec::new(),
             ..self.clone()
@@ -192,14 +241,19 @@ impl QueueLayout {
     }
 
     /// The directory of the items, their kind, and the directory of the claims.
-    fn locate(self, directory: &Directory<'_>) -> Option<(ZnodePath, MemberKind, Option<ZnodePath>)> {
+    fn locate(
+        self,
+        directory: &Directory<'_>,
+    ) -> Option<(ZnodePath, MemberKind, Option<ZnodePath>)> {
         let path = directory.path.clone();
         Some(match self {
             Self::Children(kind) => (path, kind, None),
             Self::Curator => (path, MemberKind::CuratorItem, directory.lock_path()),
-            Self::Kazoo => {
-                (path.child("entries").ok()?, MemberKind::KazooEntry, Some(path.child("taken").ok()?))
-            }
+            Self::Kazoo => (
+                path.child("entries").ok()?,
+                MemberKind::KazooEntry,
+                Some(path.child("taken").ok()?),
+            ),
             Self::TaskFlow => (path.clone(), MemberKind::TaskflowJob, Some(path)),
         })
     }
@@ -218,7 +272,12 @@ pub(crate) struct TakenItems {
 impl TakenItems {
     /// Beyond this number claims are only counted.
     pub(crate) const MAX_SCANNED: usize = 1_000;
-    const NONE: Self = Self { in_flight: Some(0), consumers: Some(0), since: None, orphans: Vec::new() };
+    const NONE: Self = Self {
+        in_flight: Some(0),
+        consumers: Some(0),
+        since: None,
+        orphans: Vec::new(),
+    };
 
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
         let (items, claims) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
@@ -227,7 +286,11 @@ impl TakenItems {
         }
 
         let index = directory.member_indexes.get(taken);
-        let kinds = [MemberKind::KazooTaken, MemberKind::CuratorItemLock, MemberKind::TaskflowClaim];
+        let kinds = [
+            MemberKind::KazooTaken,
+            MemberKind::CuratorItemLock,
+            MemberKind::TaskflowClaim,
+        ];
         let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {
             // An empty `taken` of kazoo and a job board without claims show that no item is taken. Another empty directory may only be
             // named like a lock path.
@@ -237,13 +300,21 @@ impl TakenItems {
         let (mut orphans, mut since) = (Vec::new(), None::<Timestamp>);
         let mut sessions = BTreeSet::<SessionId>::new();
         for position in members.ordered.iter().take(Self::MAX_SCANNED) {
-            let Some(claim) = claims.child(&position.name).map(Znode::stat) else { continue };
+            let Some(claim) = claims.child(&position.name).map(Znode::stat) else {
+                continue;
+            };
             sessions.extend(claim.owner());
-            let item =
-                if taken == items_path { position.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { None };
+            let item = if taken == items_path {
+                position.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX)
+            } else {
+                None
+            };
             if items.child(item.unwrap_or(&position.name)).is_none() {
                 let path = taken.child(&position.name).ok();
-                orphans.extend(path.map(|path| OrphanedClaim { path, czxid: claim.czxid }));
+                orphans.extend(path.map(|path| OrphanedClaim {
+                    path,
+                    czxid: claim.czxid,
+                }));
             } else {
                 since = Some(since.map_or(claim.ctime, |since| since.min(claim.ctime)));
             }

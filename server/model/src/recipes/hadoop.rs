@@ -23,7 +23,12 @@ pub(super) const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
 /// The fencing lock of YARN's `ZKRMStateStore`, which is visible only if something went wrong.
 pub(super) const YARN_FENCING_LOCK: Recipe = Recipe {
     names: &["yarn.ZKRMStateStore"],
-    structure: Structure::Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
+    structure: Structure::Lock(
+        LockKind::Mutex,
+        HolderRule::Znode {
+            mode: LockMode::Exclusive,
+        },
+    ),
     layout: "`ZKRMStateRoot/RM_ZK_FENCING_LOCK`, created and deleted in the transaction of each change.",
     hands_off: Some(
         "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \

@@ -64,7 +64,9 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
     },
     matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
     // Other children may be leases that another program created, or the directory also serves another purpose.
-    is_certain: |directory| directory.member_count(MemberKind::KazooLease) == directory.znode.child_count(),
+    is_certain: |directory| {
+        directory.member_count(MemberKind::KazooLease) == directory.znode.child_count()
+    },
     ..Recipe::DEFAULT
 };
 
@@ -86,7 +88,9 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
 }
 
 fn has_persistent_leases(directory: &Directory<'_>) -> bool {
-    directory.members(MemberKind::KazooLease).is_some_and(|leases| leases.persistent_count > 0)
+    directory
+        .members(MemberKind::KazooLease)
+        .is_some_and(|leases| leases.persistent_count > 0)
 }
 
 const LEASE_HOLDER: &str = "lease_holder";
@@ -97,7 +101,10 @@ pub(super) const LEASE: Recipe = Recipe {
     names: &["kazoo.NonBlockingLease"],
     structure: Structure::Lock(
         LockKind::Lease,
-        HolderRule::Child { name: LEASE_HOLDER, mode: LockMode::Lease },
+        HolderRule::Child {
+            name: LEASE_HOLDER,
+            mode: LockMode::Lease,
+        },
     ),
     layout: "`lease_holder` persistent, with the holder and the end as JSON: that client holds until then.",
     release: ReleaseRule {
@@ -133,11 +140,16 @@ fn has_numeric_name(directory: &Directory<'_>) -> bool {
 /// leaving looks like entering.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["kazoo.DoubleBarrier"],
-    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::KazooLease)),
+    structure: Structure::Lock(
+        LockKind::Barrier,
+        HolderRule::Barrier(MemberKind::KazooLease),
+    ),
     layout: "`<32 hex>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
     // The leases of a semaphore have the same names; its directory has the limit as data. Persistent znodes with such names can be
     // anything.
-    matches: |directory| kazoo_limit(directory.znode).is_none() && !has_persistent_leases(directory),
+    matches: |directory| {
+        kazoo_limit(directory.znode).is_none() && !has_persistent_leases(directory)
+    },
     ..super::DOUBLE_BARRIER
 };
 
@@ -169,7 +181,10 @@ pub(super) const SET_PARTITIONER: Recipe = Recipe {
 /// child, whatever its name.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["kazoo.Queue"],
-    structure: Structure::Queue(QueueKind::Priority, QueueLayout::Children(MemberKind::KazooEntry)),
+    structure: Structure::Queue(
+        QueueKind::Priority,
+        QueueLayout::Children(MemberKind::KazooEntry),
+    ),
     layout: "`entry-<priority>-<seq>` persistent.",
     ..Recipe::DEFAULT
 };
@@ -183,7 +198,12 @@ pub(super) const LOCKING_QUEUE: Recipe = Recipe {
 };
 
 pub(super) fn is_locking_queue(directory: &Directory<'_>) -> bool {
-    directory.parts([("entries", MemberKind::KazooEntry), ("taken", MemberKind::KazooTaken)]).is_some()
+    directory
+        .parts([
+            ("entries", MemberKind::KazooEntry),
+            ("taken", MemberKind::KazooTaken),
+        ])
+        .is_some()
 }
 
 /// TaskFlow's `ZookeeperJobBoard`, 6.5 (`taskflow/jobs/backends/impl_zookeeper.py`). The data of a claim is JSON with its `owner`. A

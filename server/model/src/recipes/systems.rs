@@ -25,7 +25,9 @@ pub(super) const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
-    hands_off: Some("A Kafka broker whose znode is deleted is considered dead. Stop the broker instead."),
+    hands_off: Some(
+        "A Kafka broker whose znode is deleted is considered dead. Stop the broker instead.",
+    ),
     directory: &["ids"],
     matches: |directory| directory.parent_name() == "brokers",
     ..Recipe::DEFAULT
@@ -44,14 +46,22 @@ pub(super) const MESOS_MASTER: Recipe = Recipe {
         let first = directory.first_member(MemberKind::MesosMaster);
         // The `UPID` of a master, in JSON as in a protocol buffer.
         let is_master = first.is_some_and(|first| first.data_contains("master@"));
-        is_master || directory.path.segments().any(|segment| segment.contains("mesos"))
+        is_master
+            || directory
+                .path
+                .segments()
+                .any(|segment| segment.contains("mesos"))
     },
     ..Recipe::DEFAULT
 };
 
 /// Any program may use these names.
-pub(super) const MESOS_MASTER_BY_NAMES: Recipe =
-    Recipe { confidence: Confidence::Likely, hands_off: None, matches: |_| true, ..MESOS_MASTER };
+pub(super) const MESOS_MASTER_BY_NAMES: Recipe = Recipe {
+    confidence: Confidence::Likely,
+    hands_off: None,
+    matches: |_| true,
+    ..MESOS_MASTER
+};
 
 /// Storm's Nimbus: a Curator `LeaderLatch`, data `host:port`.
 pub(super) const STORM_LEADER: Recipe = Recipe {
@@ -87,7 +97,8 @@ pub(super) const FLINK_LEADER: Recipe = Recipe {
     matches: |directory| {
         let mut path = directory.path.segments();
         directory.is_below("leaderlatch")
-            || (directory.path.name() == "latch" && path.any(|segment| segment.starts_with("flink")))
+            || (directory.path.name() == "latch"
+                && path.any(|segment| segment.starts_with("flink")))
     },
     ..Recipe::DEFAULT
 };
@@ -166,9 +177,13 @@ pub(super) const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
 pub(super) const PULSAR_LEADER: Recipe = Recipe {
     names: &["pulsar.LeaderElectionService"],
     layout: "`loadbalance/leader` ephemeral, with the address as JSON: its creator leads.",
-    hands_off: Some("Its owner is the broker that balances Pulsar's load. Restart that broker instead."),
+    hands_off: Some(
+        "Its owner is the broker that balances Pulsar's load. Restart that broker instead.",
+    ),
     directory: &["leader"],
-    matches: |directory| directory.parent_name() == "loadbalance" && !directory.znode.is_persistent(),
+    matches: |directory| {
+        directory.parent_name() == "loadbalance" && !directory.znode.is_persistent()
+    },
     ..LEADER_ZNODE
 };
 
@@ -180,7 +195,9 @@ pub(super) const HELIX_CONTROLLER: Recipe = Recipe {
         "Its owner is the leading controller of a Helix cluster. Restart that controller instead.",
     ),
     directory: &["LEADER"],
-    matches: |directory| directory.parent_name() == "CONTROLLER" && !directory.znode.is_persistent(),
+    matches: |directory| {
+        directory.parent_name() == "CONTROLLER" && !directory.znode.is_persistent()
+    },
     ..LEADER_ZNODE
 };
 

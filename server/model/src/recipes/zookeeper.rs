@@ -23,7 +23,10 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
 /// `LeaderElectionSupport` in Java. A candidate asks whether its predecessor exists. It fails if a child has another name, because it
 /// expects a number in every name. Tutorials use the same names with rules of their own.
 pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
-    names: &["zookeeper.LeaderElectionSupport", "zookeeper-docs.LeaderElection"],
+    names: &[
+        "zookeeper.LeaderElectionSupport",
+        "zookeeper-docs.LeaderElection",
+    ],
     structure: Structure::election(MemberKind::ApacheCandidate),
     confidence: Confidence::Likely,
     layout: "`n_<seq>` ephemeral, data the host name: the lowest number leads.",
@@ -59,7 +62,10 @@ pub(super) const QUEUE: Recipe = Recipe {
         "zookeeper-c.queue",
         "zookeeper-crate.queue",
     ],
-    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::SimpleItem),
+    ),
     layout: "`qn-<seq>` persistent.",
     ..Recipe::DEFAULT
 };
@@ -85,7 +91,9 @@ pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
     confidence: Confidence::Likely,
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for a lock, or each child watches its predecessor: the lowest \
              number holds.",
-    matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Mutex),
+    matches: |directory| {
+        kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Mutex)
+    },
     ..Recipe::DEFAULT
 };
 
@@ -93,7 +101,9 @@ pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection"],
     structure: Structure::election(MemberKind::Sequential),
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for an election: the lowest number leads.",
-    matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election),
+    matches: |directory| {
+        kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election)
+    },
     ..DOCUMENTED_LOCK
 };
 
@@ -106,7 +116,9 @@ pub(super) const DOCUMENTED_LOCK_OF_NUMBERS: Recipe = Recipe {
 
 pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     structure: Structure::election(MemberKind::BareLock),
-    matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Election),
+    matches: |directory| {
+        kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Election)
+    },
     ..DOCUMENTED_ELECTION
 };
 
@@ -115,22 +127,36 @@ fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<Loc
     directory.all_are(members).then_some(())?;
     let first = directory.members(members).and_then(Members::first)?;
     let (label, _) = sequence::split(&first.name)?;
-    let watches_predecessors = directory.member_index.is_some_and(|index| index.watches_predecessors);
+    let watches_predecessors = directory
+        .member_index
+        .is_some_and(|index| index.watches_predecessors);
     if is_membership(label) && !watches_predecessors {
         return None;
     }
     let names = [label, directory.path.name(), directory.parent_name()];
-    names.into_iter().find_map(kind_of_name).or_else(|| watches_predecessors.then_some(LockKind::Mutex))
+    names
+        .into_iter()
+        .find_map(kind_of_name)
+        .or_else(|| watches_predecessors.then_some(LockKind::Mutex))
 }
 
-const ELECTION_WORDS: [&str; 9] =
-    ["ballot", "candidate", "candidates", "elect", "election", "elections", "leader", "leaders", "master"];
+const ELECTION_WORDS: [&str; 9] = [
+    "ballot",
+    "candidate",
+    "candidates",
+    "elect",
+    "election",
+    "elections",
+    "leader",
+    "leaders",
+    "master",
+];
 /// In addition to words that end in `lock`.
 const LOCK_WORDS: [&str; 5] = ["latch", "locks", "mutex", "mutexes", "semaphore"];
 /// These mark a group, whatever the directory is called.
 const MEMBER_WORDS: [&str; 14] = [
-    "agent", "broker", "client", "consumer", "host", "instance", "member", "peer", "provider", "replica",
-    "server", "service", "session", "worker",
+    "agent", "broker", "client", "consumer", "host", "instance", "member", "peer", "provider",
+    "replica", "server", "service", "session", "worker",
 ];
 
 /// The words of a name in lower case. A capital after a small letter begins a new word.
@@ -155,7 +181,10 @@ fn kind_of_name(name: &str) -> Option<LockKind> {
             || LOCK_WORDS.contains(&word)
     };
     let words = words(name);
-    if words.iter().any(|word| ELECTION_WORDS.contains(&word.as_str())) {
+    if words
+        .iter()
+        .any(|word| ELECTION_WORDS.contains(&word.as_str()))
+    {
         return Some(LockKind::Election);
     }
     // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits for.
@@ -169,7 +198,10 @@ pub(crate) fn kind_by_name(lock: &ZnodePath) -> Option<LockKind> {
 }
 
 fn is_membership(label: &str) -> bool {
-    label.contains('=') || words(label).iter().any(|word| MEMBER_WORDS.contains(&word.as_str()))
+    label.contains('=')
+        || words(label)
+            .iter()
+            .any(|word| MEMBER_WORDS.contains(&word.as_str()))
 }
 
 #[cfg(test)]
@@ -178,13 +210,28 @@ mod tests {
 
     #[test]
     fn name_suggests_lock_or_election() {
-        for name in ["lock", "my-lock-", "writelock_", "resourceLock", "locks", "mutex-"] {
+        for name in [
+            "lock",
+            "my-lock-",
+            "writelock_",
+            "resourceLock",
+            "locks",
+            "mutex-",
+        ] {
             assert_eq!(kind_of_name(name), Some(LockKind::Mutex), "{name}");
         }
         for name in ["leader", "leaderElection", "candidate_", "MASTER"] {
             assert_eq!(kind_of_name(name), Some(LockKind::Election), "{name}");
         }
-        for name in ["block-", "clock", "temp", "config_change_", "abandonable_lock-", "blocked", ""] {
+        for name in [
+            "block-",
+            "clock",
+            "temp",
+            "config_change_",
+            "abandonable_lock-",
+            "blocked",
+            "",
+        ] {
             assert_eq!(kind_of_name(name), None, "{name}");
         }
         assert!(is_membership("serverUri=host:10001;version=2;sequence="));

@@ -9,8 +9,8 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, Confidence, Member, MemberState, Queue, RecipeNames, SessionId, Stat, Timestamp,
-    ZnodePath,
+    ClientInfo, ClusterInfo, Confidence, Member, MemberState, Queue, RecipeNames, SessionId, Stat,
+    Timestamp, ZnodePath,
 };
 
 use super::Revision;
@@ -76,7 +76,9 @@ impl RecordedChanges {
     /// All znodes of locks and sessions in a revision, as if they had just joined.
     pub fn all(revision: &Revision) -> Self {
         let ephemerals = &revision.catalog.ephemerals;
-        let owned = ephemerals.sessions().flat_map(|session| ephemerals.owned_by(session));
+        let owned = ephemerals
+            .sessions()
+            .flat_map(|session| ephemerals.owned_by(session));
         let mut paths: BTreeSet<ZnodePath> = owned.map(|(_, path)| path.clone()).collect();
         for (path, lock) in revision.locks() {
             add_znodes(revision, path, lock, &mut paths);
@@ -87,11 +89,15 @@ impl RecordedChanges {
     /// The changes from one revision to a later one. Linear in the size of the difference.
     pub fn between(before: &Revision, after: &Revision) -> Self {
         let differences = diff(&before.tree, &after.tree);
-        let mut paths: BTreeSet<ZnodePath> =
-            differences.into_iter().map(|difference| difference.path).collect();
+        let mut paths: BTreeSet<ZnodePath> = differences
+            .into_iter()
+            .map(|difference| difference.path)
+            .collect();
         let (old, new) = (&before.history, &after.history);
         let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
-        let locks = locks.chain(changed_entries(&old.idle_locks, &new.idle_locks)).map(|(path, _)| path);
+        let locks = locks
+            .chain(changed_entries(&old.idle_locks, &new.idle_locks))
+            .map(|(path, _)| path);
         // The children of a directory that is recognised differently have changed, too.
         for path in locks.filter(|path| recognition(before, path) != recognition(after, path)) {
             for state in [before, after] {
@@ -101,18 +107,35 @@ impl RecordedChanges {
             }
         }
         for (_, tenures) in changed_entries(&old.tenures, &new.tenures) {
-            paths.extend(tenures.into_iter().flatten().map(|tenure| tenure.holder.clone()));
+            paths.extend(
+                tenures
+                    .into_iter()
+                    .flatten()
+                    .map(|tenure| tenure.holder.clone()),
+            );
         }
         for (_, stalled) in changed_entries(&old.stalled_leases, &new.stalled_leases) {
-            paths.extend(stalled.into_iter().flatten().map(|stalled| stalled.lease.clone()));
+            paths.extend(
+                stalled
+                    .into_iter()
+                    .flatten()
+                    .map(|stalled| stalled.lease.clone()),
+            );
         }
         Self::of_paths(before, after, paths)
     }
 
     fn of_paths(before: &Revision, after: &Revision, paths: BTreeSet<ZnodePath>) -> Self {
         let change = |path: ZnodePath| {
-            let (before, after) = (RecordedZnode::at(before, &path), RecordedZnode::at(after, &path));
-            (before != after).then_some(ZnodeChange { path, before, after })
+            let (before, after) = (
+                RecordedZnode::at(before, &path),
+                RecordedZnode::at(after, &path),
+            );
+            (before != after).then_some(ZnodeChange {
+                path,
+                before,
+                after,
+            })
         };
         let znodes: Vec<ZnodeChange> = paths.into_iter().filter_map(change).collect();
         let acquired = find_acquired(before, after, &znodes);
@@ -125,8 +148,10 @@ impl RecordedZnode {
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
         let znode = state.tree.get(path)?;
         let is_directory = is_lock_directory(state, path);
-        let is_in_lock =
-            is_directory || path.parent().is_some_and(|parent| is_lock_directory(state, &parent));
+        let is_in_lock = is_directory
+            || path
+                .parent()
+                .is_some_and(|parent| is_lock_directory(state, &parent));
         if !is_in_lock && !znode.is_ephemeral() {
             return None;
         }
@@ -151,52 +176,107 @@ impl RecordedZnode {
 impl Revision {
     /// The revision that was recorded. It has all locks and sessions, samples instead of queues, and no other znodes.
     pub fn recorded(info: ClusterInfo, at: Timestamp, moment: RecordedMoment) -> Self {
-        let RecordedMoment { declarations, znodes, queues, clients } = moment;
+        let RecordedMoment {
+            declarations,
+            znodes,
+            queues,
+            clients,
+        } = moment;
         let mut tree = Tree::default();
         for (path, znode) in &znodes {
             tree.put_with_ancestors(path, znode.record.clone());
         }
         // Whether a queue is visible depends on its znode.
-        for queue in queues.iter().filter(|queue| !znodes.contains_key(&queue.path)) {
+        for queue in queues
+            .iter()
+            .filter(|queue| !znodes.contains_key(&queue.path))
+        {
             tree.put_with_ancestors(&queue.path, Record::default());
         }
         let locks = znodes.iter().filter_map(|(path, znode)| {
-            znode.recipe.as_ref().map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
+            znode
+                .recipe
+                .as_ref()
+                .map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
         });
         let catalog = Catalog::recorded(&tree, declarations, locks);
-        let clients = clients.into_iter().filter(|(session, _)| catalog.ephemerals.count(*session) > 0);
+        let clients = clients
+            .into_iter()
+            .filter(|(session, _)| catalog.ephemerals.count(*session) > 0);
         let clients = clients.map(|(session, address)| {
-            (session, ClientInfo { client: Some(address), ..ClientInfo::default() })
+            (
+                session,
+                ClientInfo {
+                    client: Some(address),
+                    ..ClientInfo::default()
+                },
+            )
         });
-        let session_report = SessionReport { clients: clients.collect(), ..SessionReport::default() };
+        let session_report = SessionReport {
+            clients: clients.collect(),
+            ..SessionReport::default()
+        };
         let state = ClusterState {
             at,
-            info: ClusterInfo { znodes: tree.len(), ..info },
+            info: ClusterInfo {
+                znodes: tree.len(),
+                ..info
+            },
             history: recorded_history(&tree, &catalog, &znodes),
             session_report: Arc::new(session_report),
-            queue_samples: queues.into_iter().map(|queue| (queue.path.clone(), Arc::new(queue))).collect(),
+            queue_samples: queues
+                .into_iter()
+                .map(|queue| (queue.path.clone(), Arc::new(queue)))
+                .collect(),
             tree,
             catalog,
             ..ClusterState::default()
         };
-        Self { state, ..Self::default() }
+        Self {
+            state,
+            ..Self::default()
+        }
     }
 }
 
-fn recorded_history(tree: &Tree, catalog: &Catalog, znodes: &BTreeMap<ZnodePath, RecordedZnode>) -> History {
+fn recorded_history(
+    tree: &Tree,
+    catalog: &Catalog,
+    znodes: &BTreeMap<ZnodePath, RecordedZnode>,
+) -> History {
     let mut history = History::default();
     for (path, lock) in &catalog.locks {
-        let Some(directory) = catalog.directory(tree, path) else { continue };
+        let Some(directory) = catalog.directory(tree, path) else {
+            continue;
+        };
         if let Some(holder) = lock.rule.holders(&directory, 1).pop() {
             let seen = znodes.get(&holder.path).and_then(|znode| znode.held_since);
             let since = seen.unwrap_or(holder.created);
-            let tenure = Tenure { holder: holder.path, czxid: holder.czxid, since, seen: seen.is_some() };
+            let tenure = Tenure {
+                holder: holder.path,
+                czxid: holder.czxid,
+                since,
+                seen: seen.is_some(),
+            };
             history.tenures.insert(path.clone(), tenure);
         }
         let first = lock.rule.waiters(&directory, 1).pop();
         let first = first.and_then(|first| Some((znodes.get(&first.path)?.stalled_since?, first)));
-        if let Some((since, Member { path: lease, czxid, .. })) = first {
-            history.stalled_leases.insert(path.clone(), StalledLease { lease, czxid, since });
+        if let Some((
+            since,
+            Member {
+                path: lease, czxid, ..
+            },
+        )) = first
+        {
+            history.stalled_leases.insert(
+                path.clone(),
+                StalledLease {
+                    lease,
+                    czxid,
+                    since,
+                },
+            );
         }
     }
     history
@@ -210,20 +290,38 @@ fn changed_entries<'a, T: PartialEq>(
     before.diff(after).map(|change| match change {
         DiffItem::Add(path, new) => (path, [None, Some(new)]),
         DiffItem::Remove(path, old) => (path, [Some(old), None]),
-        DiffItem::Update { old: (_, old), new: (path, new) } => (path, [Some(old), Some(new)]),
+        DiffItem::Update {
+            old: (_, old),
+            new: (path, new),
+        } => (path, [Some(old), Some(new)]),
     })
 }
 
 /// The properties that decide which znodes contend for the lock at a path.
 fn recognition(state: &ClusterState, path: &ZnodePath) -> Option<(LockRecipe, HolderRule)> {
     let DetectedLock { recipe, rule, .. } = state.lock(path)?;
-    Some((LockRecipe { recipe: recipe.libraries(), confidence: recipe.confidence }, *rule))
+    Some((
+        LockRecipe {
+            recipe: recipe.libraries(),
+            confidence: recipe.confidence,
+        },
+        *rule,
+    ))
 }
 
 /// Adds the directories of a lock and their children.
-fn add_znodes(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock, found: &mut BTreeSet<ZnodePath>) {
+fn add_znodes(
+    state: &ClusterState,
+    path: &ZnodePath,
+    lock: &DetectedLock,
+    found: &mut BTreeSet<ZnodePath>,
+) {
     for directory in lock.rule.directories(path) {
-        let children = state.tree.get(&directory).into_iter().flat_map(Znode::children);
+        let children = state
+            .tree
+            .get(&directory)
+            .into_iter()
+            .flat_map(Znode::children);
         found.extend(children.filter_map(|(name, _)| directory.child(name).ok()));
         found.insert(directory);
     }
@@ -232,20 +330,54 @@ fn add_znodes(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock, found
 fn is_lock_directory(state: &ClusterState, directory: &ZnodePath) -> bool {
     state.lock(directory).is_some()
         || outer_directory(directory).is_some_and(|path| {
-            state.lock(&path).is_some_and(|lock| lock.rule.directories(&path).contains(directory))
+            state
+                .lock(&path)
+                .is_some_and(|lock| lock.rule.directories(&path).contains(directory))
         })
 }
 
 /// Omits the fields that views of locks and sessions do not need, because some of them change all the time.
 fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> Record {
-    let Stat { czxid, ctime, mtime, version, cversion, num_children, ephemeral_owner, .. } = record.stat;
-    let stat = Stat { czxid, ctime, mtime: ctime, ephemeral_owner, ..Stat::default() };
+    let Stat {
+        czxid,
+        ctime,
+        mtime,
+        version,
+        cversion,
+        num_children,
+        ephemeral_owner,
+        ..
+    } = record.stat;
+    let stat = Stat {
+        czxid,
+        ctime,
+        mtime: ctime,
+        ephemeral_owner,
+        ..Stat::default()
+    };
     if !is_in_lock {
-        return Record { stat, ..Record::default() };
+        return Record {
+            stat,
+            ..Record::default()
+        };
     }
     let data_length = i32::try_from(record.data.len()).unwrap_or(i32::MAX);
-    let (cversion, num_children) = if is_lock_directory { (cversion, num_children) } else { (0, 0) };
-    Record { stat: Stat { mtime, version, data_length, cversion, num_children, ..stat }, ..record.clone() }
+    let (cversion, num_children) = if is_lock_directory {
+        (cversion, num_children)
+    } else {
+        (0, 0)
+    };
+    Record {
+        stat: Stat {
+            mtime,
+            version,
+            data_length,
+            cversion,
+            num_children,
+            ..stat
+        },
+        ..record.clone()
+    }
 }
 
 fn find_acquired(
@@ -254,18 +386,31 @@ fn find_acquired(
     changes: &[ZnodeChange],
 ) -> BTreeSet<ZnodePath> {
     let state_of = |path: &ZnodePath| after.contender(path).map(|(.., member)| member.state);
-    let still_waits =
-        |waiter: &Member| matches!(state_of(&waiter.path), Some(MemberState::Waiting | MemberState::Pending));
+    let still_waits = |waiter: &Member| {
+        matches!(
+            state_of(&waiter.path),
+            Some(MemberState::Waiting | MemberState::Pending)
+        )
+    };
     let joined = changes.iter().filter(|change| {
         let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.creation());
-        let (old, new) = (change.before.as_ref().map(contends), change.after.as_ref().map(contends));
+        let (old, new) = (
+            change.before.as_ref().map(contends),
+            change.after.as_ref().map(contends),
+        );
         old != new && new.is_some_and(|(lock, _)| lock.is_some())
     });
-    let locks: BTreeSet<ZnodePath> =
-        changes.iter().filter_map(|change| Some(before.lock_of(&change.path)?.0)).collect();
-    let served = locks.iter().flat_map(|lock| first_waiters(before, lock, &still_waits));
+    let locks: BTreeSet<ZnodePath> = changes
+        .iter()
+        .filter_map(|change| Some(before.lock_of(&change.path)?.0))
+        .collect();
+    let served = locks
+        .iter()
+        .flat_map(|lock| first_waiters(before, lock, &still_waits));
     let candidates = joined.map(|change| change.path.clone()).chain(served);
-    candidates.filter(|path| state_of(path) == Some(MemberState::Holding)).collect()
+    candidates
+        .filter(|path| state_of(path) == Some(MemberState::Holding))
+        .collect()
 }
 
 /// The leading waiters that have stopped waiting. The rest need no check.

@@ -54,11 +54,20 @@ struct ChildSlot {
 impl TreeBuilder {
     pub fn new(previous: &Tree) -> Self {
         let previous = Child(previous.root.clone());
-        Self { previous, directories: Vec::new(), free: Vec::new(), root: None, count: 0 }
+        Self {
+            previous,
+            directories: Vec::new(),
+            free: Vec::new(),
+            root: None,
+            count: 0,
+        }
     }
 
     pub fn root(&self) -> TreeSlot {
-        TreeSlot { directory: None, index: 0 }
+        TreeSlot {
+            directory: None,
+            index: 0,
+        }
     }
 
     /// The path of a slot. `None` once its directory is complete.
@@ -67,7 +76,10 @@ impl TreeBuilder {
             return Some(ZnodePath::root());
         };
         let directory = self.directories.get(directory as usize)?.as_ref()?;
-        directory.path.child(&directory.children.get(slot.index as usize)?.name).ok()
+        directory
+            .path
+            .child(&directory.children.get(slot.index as usize)?.name)
+            .ok()
     }
 
     /// The number of znodes that were read.
@@ -129,14 +141,24 @@ impl TreeBuilder {
             names.retain(|name| ZnodePath::is_name(name));
             names.sort_unstable();
             names.dedup();
-            let mut known = directory.previous.as_ref().map(|known| known.0.child_map().iter().peekable());
+            let mut known = directory
+                .previous
+                .as_ref()
+                .map(|known| known.0.child_map().iter().peekable());
             let slots = names.iter().map(|name| {
                 while let Some(known) = &mut known
                     && known.next_if(|(other, _)| ***other < **name).is_some()
                 {}
-                let known = known.as_mut().and_then(|known| known.next_if(|(other, _)| ***other == **name));
-                let name = known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
-                ChildSlot { name, previous: known.map(|(_, child)| child.clone()), current: None }
+                let known = known
+                    .as_mut()
+                    .and_then(|known| known.next_if(|(other, _)| ***other == **name));
+                let name =
+                    known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
+                ChildSlot {
+                    name,
+                    previous: known.map(|(_, child)| child.clone()),
+                    current: None,
+                }
             });
             directory.children = slots.collect();
             directory.unread = names.len();
@@ -145,12 +167,16 @@ impl TreeBuilder {
                 self.close(open);
             }
         }
-        (0..count).map(move |index| TreeSlot { directory: Some(open), index })
+        (0..count).map(move |index| TreeSlot {
+            directory: Some(open),
+            index,
+        })
     }
 
     /// The tree without the directories that are still open.
     pub fn finish(self) -> Tree {
-        self.root.map_or_else(Tree::default, |Child(root)| Tree { root })
+        self.root
+            .map_or_else(Tree::default, |Child(root)| Tree { root })
     }
 
     fn directory(&mut self, OpenDirectory(index): OpenDirectory) -> Option<&mut PartialDirectory> {
@@ -159,9 +185,15 @@ impl TreeBuilder {
 
     /// The znode in the previous tree.
     fn previous(&self, slot: TreeSlot) -> Option<&Child> {
-        let Some(OpenDirectory(directory)) = slot.directory else { return Some(&self.previous) };
+        let Some(OpenDirectory(directory)) = slot.directory else {
+            return Some(&self.previous);
+        };
         let directory = self.directories.get(directory as usize)?.as_ref()?;
-        directory.children.get(slot.index as usize)?.previous.as_ref()
+        directory
+            .children
+            .get(slot.index as usize)?
+            .previous
+            .as_ref()
     }
 
     fn set_child(&mut self, slot: TreeSlot, child: Option<Child>) {
@@ -169,7 +201,9 @@ impl TreeBuilder {
             self.root = child;
             return;
         };
-        let Some(directory) = self.directory(open) else { return };
+        let Some(directory) = self.directory(open) else {
+            return;
+        };
         if let Some(slot) = directory.children.get_mut(slot.index as usize) {
             slot.current = child;
             directory.unread = directory.unread.saturating_sub(1);
@@ -180,7 +214,13 @@ impl TreeBuilder {
     }
 
     fn close(&mut self, OpenDirectory(index): OpenDirectory) {
-        let Some(directory) = self.directories.get_mut(index as usize).and_then(Option::take) else { return };
+        let Some(directory) = self
+            .directories
+            .get_mut(index as usize)
+            .and_then(Option::take)
+        else {
+            return;
+        };
         self.free.push(index);
         let slot = directory.slot;
         let child = directory.complete();
@@ -190,12 +230,22 @@ impl TreeBuilder {
 
 impl PartialDirectory {
     fn complete(self) -> Child {
-        let previous = self.previous.as_ref().and_then(|Child(known)| Some((known, known.below.as_deref()?)));
+        let previous = self
+            .previous
+            .as_ref()
+            .and_then(|Child(known)| Some((known, known.below.as_deref()?)));
         let Some((previous, before)) = previous else {
-            let children = self.children.into_iter().filter_map(|slot| Some((slot.name, slot.current?)));
+            let children = self
+                .children
+                .into_iter()
+                .filter_map(|slot| Some((slot.name, slot.current?)));
             return Child(Arc::new(Znode::new(self.record, Descendants::of(children))));
         };
-        let still_listed = self.children.iter().filter(|slot| slot.previous.is_some()).count();
+        let still_listed = self
+            .children
+            .iter()
+            .filter(|slot| slot.previous.is_some())
+            .count();
         let mut below = before.clone();
         if still_listed != before.children.len() {
             let mut listed = self.children.iter().map(|slot| &*slot.name).peekable();
@@ -206,7 +256,12 @@ impl PartialDirectory {
             deleted.for_each(|name| below.remove(name));
         }
         let mut is_same = still_listed == before.children.len() && previous.record == self.record;
-        for ChildSlot { name, previous, current } in self.children {
+        for ChildSlot {
+            name,
+            previous,
+            current,
+        } in self.children
+        {
             if previous == current {
                 continue;
             }
@@ -216,6 +271,10 @@ impl PartialDirectory {
                 None => below.remove(&name),
             }
         }
-        if is_same { Child(previous.clone()) } else { Child(Arc::new(Znode::new(self.record, below))) }
+        if is_same {
+            Child(previous.clone())
+        } else {
+            Child(Arc::new(Znode::new(self.record, below)))
+        }
     }
 }

@@ -25,12 +25,19 @@ impl Tree {
     pub fn restricted(&self, rules: &impl TreeRules, earlier: Option<(&Self, &Self)>) -> Self {
         let root = |tree: &Self| Child(tree.root.clone());
         let earlier = earlier.map(|(full, restricted)| (root(full), root(restricted)));
-        let earlier = earlier.as_ref().map(|(full, restricted)| (full, restricted));
-        restrict(&root(self), rules, earlier).map_or_else(Self::default, |Child(root)| Self { root })
+        let earlier = earlier
+            .as_ref()
+            .map(|(full, restricted)| (full, restricted));
+        restrict(&root(self), rules, earlier)
+            .map_or_else(Self::default, |Child(root)| Self { root })
     }
 }
 
-fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Child)>) -> Option<Child> {
+fn restrict(
+    full: &Child,
+    rules: &impl TreeRules,
+    earlier: Option<(&Child, &Child)>,
+) -> Option<Child> {
     if rules.is_hidden() {
         return None;
     }
@@ -42,7 +49,9 @@ fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Chil
         return Some(full.clone());
     }
     // Start with the earlier result, or with all children if nothing below was restricted.
-    let base = earlier.filter(|(before, restricted)| before != restricted).map(|(_, restricted)| restricted);
+    let base = earlier
+        .filter(|(before, restricted)| before != restricted)
+        .map(|(_, restricted)| restricted);
     let mut is_shared = base.is_none();
     let Child(base) = base.unwrap_or(full);
     let mut below = base.below.as_deref().cloned().unwrap_or_default();
@@ -51,12 +60,18 @@ fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Chil
     for change in before.child_map().diff(znode.child_map()) {
         let (name, old, new) = match change {
             DiffItem::Add(name, new) => (name, None, Some(new)),
-            DiffItem::Update { old: (_, old), new: (name, new) } => (name, Some(old), Some(new)),
+            DiffItem::Update {
+                old: (_, old),
+                new: (name, new),
+            } => (name, Some(old), Some(new)),
             DiffItem::Remove(name, old) => (name, Some(old), None),
         };
         let visible = new.and_then(|new| {
-            let Some(rules) = rules.of_child(name) else { return Some(new.clone()) };
-            let old_visible = earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name));
+            let Some(rules) = rules.of_child(name) else {
+                return Some(new.clone());
+            };
+            let old_visible =
+                earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name));
             restrict(new, &rules, old.zip(old_visible))
         });
         is_shared &= visible.as_ref() == new;

@@ -14,7 +14,10 @@ use crate::revision::Revision;
 
 /// How a lock was recognised, as a sentence. Empty if there is none at the path.
 pub fn lock_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision.lock(path).map(|lock| lock.recipe.detection_reason()).unwrap_or_default()
+    revision
+        .lock(path)
+        .map(|lock| lock.recipe.detection_reason())
+        .unwrap_or_default()
 }
 
 /// The lock at a path, with at most `max_members` holders and as many waiters.
@@ -23,7 +26,9 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let directory = revision.full().directory(path)?;
     let mut holders = revision.visible_members(lock.rule.holders(&directory, max_members));
     if lock.rule.lease_ended_at(&directory, revision.at).is_some() {
-        holders.iter_mut().for_each(|holder| holder.state = MemberState::Present);
+        holders
+            .iter_mut()
+            .for_each(|holder| holder.state = MemberState::Present);
     }
     let mut findings = revision.findings().at(path);
     findings.extend(lease_finding(revision, lock, &directory));
@@ -52,7 +57,10 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         capacity: lock.capacity,
         held_by: if has_ended { 0 } else { lock.counts.held_by },
         blocked: lock.counts.blocked,
-        behind: revision.wait_analysis().blocked_by_lock(path).max(lock.counts.blocked),
+        behind: revision
+            .wait_analysis()
+            .blocked_by_lock(path)
+            .max(lock.counts.blocked),
         held_since: tenure.map(|tenure| tenure.since),
         held_seen: tenure.is_some_and(|tenure| tenure.seen),
         waiting_since: lock.counts.waiting_since,
@@ -61,20 +69,38 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
 }
 
 /// Says when a lease ends or has ended.
-fn lease_finding(revision: &Revision, lock: &DetectedLock, directory: &Directory<'_>) -> Option<Finding> {
-    let HolderRule::Child { name, .. } = lock.rule else { return None };
+fn lease_finding(
+    revision: &Revision,
+    lock: &DetectedLock,
+    directory: &Directory<'_>,
+) -> Option<Finding> {
+    let HolderRule::Child { name, .. } = lock.rule else {
+        return None;
+    };
     let (holder, znode) = directory.child(name)?;
     let end = lease_end(znode.data())?;
     let has_ended = end <= revision.at;
-    let code = if has_ended { "lease_ended" } else { "lease_runs" };
+    let code = if has_ended {
+        "lease_ended"
+    } else {
+        "lease_runs"
+    };
     let sentence = if has_ended {
-        format!("The lease ended at {end:#} by its holder's clock: the next client that asks gets it.")
+        format!(
+            "The lease ended at {end:#} by its holder's clock: the next client that asks gets it."
+        )
     } else {
         format!(
             "The lease lasts until {end:#} by its holder's clock, even if the holder's session ends before."
         )
     };
-    Some(lock_finding(directory.path, code, Severity::Info, sentence, vec![holder]))
+    Some(lock_finding(
+        directory.path,
+        code,
+        Severity::Info,
+        sentence,
+        vec![holder],
+    ))
 }
 
 pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
@@ -88,15 +114,21 @@ pub fn lock_around(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
 }
 
 pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<ZnodePath> {
-    lock_positions(revision, query, sort).into_iter().map(|(_, path)| path).collect()
+    lock_positions(revision, query, sort)
+        .into_iter()
+        .map(|(_, path)| path)
+        .collect()
 }
 
 /// The sorted positions of the locks that match: the path, an identity or a session contains the query, ignoring case.
 pub fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<ListPosition> {
     let query = query.to_lowercase();
-    let locks = revision.locks().filter(|(path, lock)| matches(revision, path, lock, &query));
-    let position =
-        |(path, lock): (&ZnodePath, _)| (summary(revision, path, lock).sort_key(sort), path.clone());
+    let locks = revision
+        .locks()
+        .filter(|(path, lock)| matches(revision, path, lock, &query));
+    let position = |(path, lock): (&ZnodePath, _)| {
+        (summary(revision, path, lock).sort_key(sort), path.clone())
+    };
     let mut positions: Vec<ListPosition> = locks.map(position).collect();
     positions.sort_unstable();
     positions
@@ -105,20 +137,34 @@ pub fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<L
 /// The names that texts about a lock must not reveal: those of hidden znodes in its directory, and the identities of its masked members.
 pub fn hidden_names(revision: &Revision, path: &ZnodePath) -> BTreeSet<String> {
     const MAX_MENTIONED: usize = 1_000;
-    let (Some(lock), Some(directory)) = (revision.full().lock(path), revision.full().directory(path)) else {
+    let (Some(lock), Some(directory)) =
+        (revision.full().lock(path), revision.full().directory(path))
+    else {
         return BTreeSet::new();
     };
     let holders = lock.rule.holders(&directory, MAX_MENTIONED);
-    let members = holders.into_iter().chain(lock.rule.waiters(&directory, MAX_MENTIONED));
+    let members = holders
+        .into_iter()
+        .chain(lock.rule.waiters(&directory, MAX_MENTIONED));
     let hidden_identities = members.filter_map(|member| {
         let visible = revision.visible_member(member.clone());
-        member.identity.filter(|_| visible.is_none_or(|visible| visible.identity.is_none()))
+        member
+            .identity
+            .filter(|_| visible.is_none_or(|visible| visible.identity.is_none()))
     });
     let mut names: BTreeSet<String> = hidden_identities.collect();
     if revision.hidden_children(path) > 0 {
         let visible = revision.tree.get(path);
-        let is_hidden = |name: &&str| visible.is_none_or(|directory| directory.child(name).is_none());
-        names.extend(directory.znode.children().map(|(name, _)| name).filter(is_hidden).map(str::to_owned));
+        let is_hidden =
+            |name: &&str| visible.is_none_or(|directory| directory.child(name).is_none());
+        names.extend(
+            directory
+                .znode
+                .children()
+                .map(|(name, _)| name)
+                .filter(is_hidden)
+                .map(str::to_owned),
+        );
     }
     names
 }
@@ -129,10 +175,17 @@ fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &s
     if query.is_empty() || path.as_str().to_lowercase().contains(query) {
         return true;
     }
-    let Some(directory) = revision.full().directory(path) else { return false };
+    let Some(directory) = revision.full().directory(path) else {
+        return false;
+    };
     let is_match = |member: &Member| {
-        member.identity.as_ref().is_some_and(|identity| identity.to_lowercase().contains(query))
-            || member.session.is_some_and(|session| session.to_string().contains(query))
+        member
+            .identity
+            .as_ref()
+            .is_some_and(|identity| identity.to_lowercase().contains(query))
+            || member
+                .session
+                .is_some_and(|session| session.to_string().contains(query))
     };
     let has_match = |members| revision.visible_members(members).iter().any(is_match);
     has_match(lock.rule.holders(&directory, MAX_SCANNED))

@@ -16,18 +16,36 @@ pub const MAX_OVERVIEW_FINDINGS: usize = 20;
 
 pub fn overview(revision: &Revision) -> Overview {
     const MAX_ROWS: usize = 10;
-    let (catalog, waits, findings) = (&revision.catalog, revision.wait_analysis(), revision.findings());
-    let mut contended: Vec<_> = catalog.locks.iter().filter(|(_, lock)| lock.counts.blocked > 0).collect();
+    let (catalog, waits, findings) = (
+        &revision.catalog,
+        revision.wait_analysis(),
+        revision.findings(),
+    );
+    let mut contended: Vec<_> = catalog
+        .locks
+        .iter()
+        .filter(|(_, lock)| lock.counts.blocked > 0)
+        .collect();
     contended.sort_by_key(|(path, lock)| {
-        (Reverse(waits.blocked_by_lock(path)), Reverse(lock.counts.blocked), *path)
+        (
+            Reverse(waits.blocked_by_lock(path)),
+            Reverse(lock.counts.blocked),
+            *path,
+        )
     });
     let deadlocks = deadlocks(revision);
-    let deadlocked: BTreeSet<&ZnodePath> =
-        deadlocks.iter().flat_map(|deadlock| &deadlock.members).map(|member| &member.holds).collect();
-    let with_findings = findings.all.iter().filter_map(|finding| match &finding.about {
-        FindingSubject::Lock(path) => Some(path),
-        _ => None,
-    });
+    let deadlocked: BTreeSet<&ZnodePath> = deadlocks
+        .iter()
+        .flat_map(|deadlock| &deadlock.members)
+        .map(|member| &member.holds)
+        .collect();
+    let with_findings = findings
+        .all
+        .iter()
+        .filter_map(|finding| match &finding.about {
+            FindingSubject::Lock(path) => Some(path),
+            _ => None,
+        });
     let held = catalog.locks.iter().filter(|(_, lock)| {
         lock.counts.blocked == 0 && lock.counts.held_by > 0 && lock.kind != LockKind::Group
     });
@@ -36,17 +54,26 @@ pub fn overview(revision: &Revision) -> Overview {
     let candidates = candidates.chain(contended.iter().map(|(path, _)| *path));
     let candidates = candidates.chain(held.map(|(path, _)| path));
     let mut known = BTreeSet::new();
-    let top = candidates.filter(|path| revision.lock(path).is_some() && known.insert(*path)).take(MAX_ROWS);
+    let top = candidates
+        .filter(|path| revision.lock(path).is_some() && known.insert(*path))
+        .take(MAX_ROWS);
     let mut top_locks: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
     // Rows of the same severity are sorted by path, so that they keep their positions while the numbers change.
     top_locks.sort_by_cached_key(|lock| {
         let is_deadlocked = deadlocked.contains(&lock.path);
-        let worst = if is_deadlocked { Some(Severity::Critical) } else { worst(&lock.findings) };
+        let worst = if is_deadlocked {
+            Some(Severity::Critical)
+        } else {
+            worst(&lock.findings)
+        };
         (Reverse(worst), lock.path.clone())
     });
     let oldest = queue_paths(revision, "", QueueSort::Oldest);
-    let mut top_queues: Vec<Queue> =
-        oldest.iter().take(MAX_ROWS).filter_map(|path| queue(revision, path)).collect();
+    let mut top_queues: Vec<Queue> = oldest
+        .iter()
+        .take(MAX_ROWS)
+        .filter_map(|path| queue(revision, path))
+        .collect();
     top_queues.sort_by_cached_key(|queue| (Reverse(worst(&queue.findings)), queue.path.clone()));
     let blocked = catalog.locks.values().map(|lock| lock.counts.blocked);
     Overview {
@@ -55,7 +82,12 @@ pub fn overview(revision: &Revision) -> Overview {
         blocked: blocked.fold(0, u32::saturating_add),
         queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
         items: item_count(revision),
-        findings: findings.all.iter().take(MAX_OVERVIEW_FINDINGS).cloned().collect(),
+        findings: findings
+            .all
+            .iter()
+            .take(MAX_OVERVIEW_FINDINGS)
+            .cloned()
+            .collect(),
         finding_counts: finding_counts(&findings.all),
         top_locks,
         top_queues,

@@ -13,7 +13,10 @@ use crate::tree::{Name, Tree, Znode};
 
 /// How a queue was recognised, as a sentence. Empty if there is none at the path.
 pub fn queue_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision.queue(path).map(|queue| queue.recipe.detection_reason()).unwrap_or_default()
+    revision
+        .queue(path)
+        .map(|queue| queue.recipe.detection_reason())
+        .unwrap_or_default()
 }
 
 pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
@@ -43,8 +46,15 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
 
 /// The number of items in all queues.
 pub(super) fn item_count(revision: &Revision) -> u64 {
-    let depths = revision.catalog.queues.values().map(|queue| visible_depth(revision, queue));
-    depths.chain(revision.queue_samples.values().map(|queue| queue.depth)).map(u64::from).sum()
+    let depths = revision
+        .catalog
+        .queues
+        .values()
+        .map(|queue| visible_depth(revision, queue));
+    depths
+        .chain(revision.queue_samples.values().map(|queue| queue.depth))
+        .map(u64::from)
+        .sum()
 }
 
 /// The number of items without the hidden ones.
@@ -52,7 +62,10 @@ fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
     if revision.hidden_children(&queue.items) == 0 {
         return queue.depth;
     }
-    let directory = |tree: &Tree| tree.get(&queue.items).map(|znode| znode.child_map().clone());
+    let directory = |tree: &Tree| {
+        tree.get(&queue.items)
+            .map(|znode| znode.child_map().clone())
+    };
     let all = directory(&revision.full().tree).unwrap_or_default();
     let visible = directory(&revision.tree).unwrap_or_default();
     let index = revision.catalog.member_indexes.get(&queue.items);
@@ -61,20 +74,28 @@ fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
         classified.is_some_and(|child| child.kind == queue.item_kind)
     };
     let changes = all.diff(&visible);
-    let hidden = changes
-        .filter(|change| matches!(change, DiffItem::Remove(name, child) if is_item(name, child.znode())));
+    let hidden = changes.filter(
+        |change| matches!(change, DiffItem::Remove(name, child) if is_item(name, child.znode())),
+    );
     queue.depth.saturating_sub(saturating_u32(hidden.count()))
 }
 
 pub fn queue_paths(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ZnodePath> {
-    queue_positions(revision, query, sort).into_iter().map(|(_, path)| path).collect()
+    queue_positions(revision, query, sort)
+        .into_iter()
+        .map(|(_, path)| path)
+        .collect()
 }
 
 /// The sorted positions of the queues whose path contains the query, ignoring case.
 pub fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ListPosition> {
     let query = query.to_lowercase();
-    let paths = revision.queues().map(|(path, _)| path).chain(revision.queue_samples.keys());
-    let matching = paths.filter(|path| query.is_empty() || path.as_str().to_lowercase().contains(&query));
+    let paths = revision
+        .queues()
+        .map(|(path, _)| path)
+        .chain(revision.queue_samples.keys());
+    let matching =
+        paths.filter(|path| query.is_empty() || path.as_str().to_lowercase().contains(&query));
     let position = |path: &ZnodePath| Some((queue(revision, path)?.sort_key(sort), path.clone()));
     let mut positions: Vec<ListPosition> = matching.filter_map(position).collect();
     positions.sort_unstable();
@@ -82,7 +103,12 @@ pub fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec
 }
 
 /// A range of a queue's items, in the order in which consumers take them.
-pub fn items(revision: &Revision, path: &ZnodePath, start: usize, limit: usize) -> Option<Vec<Item>> {
+pub fn items(
+    revision: &Revision,
+    path: &ZnodePath,
+    start: usize,
+    limit: usize,
+) -> Option<Vec<Item>> {
     queue_items(revision, path, |items| items.window(start, limit))
 }
 
@@ -103,6 +129,9 @@ fn queue_items(
     select: impl FnOnce(&QueueItems<'_>) -> Vec<Item>,
 ) -> Option<Vec<Item>> {
     let queue = revision.queue(path)?;
-    let visible = revision.full().items(queue).and_then(|items| items.visible_in(&revision.tree));
+    let visible = revision
+        .full()
+        .items(queue)
+        .and_then(|items| items.visible_in(&revision.tree));
     Some(visible.map(|items| select(&items)).unwrap_or_default())
 }

@@ -6,7 +6,9 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::recipe::{RecipeTrial, TrialMatch};
 
 use super::znodes::recipe;
-use crate::members::{DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes};
+use crate::members::{
+    DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes,
+};
 use crate::recipes::{Detection, detect};
 use crate::revision::Revision;
 use crate::{saturating_u32, set_entry};
@@ -20,9 +22,13 @@ pub fn trial(
 ) -> Result<RecipeTrial, DeclarationError> {
     const MAX_MATCHES: usize = 10;
     let declarations = Declarations::default().with(declared)?;
-    let mut trial = RecipeTrial { toml, ..RecipeTrial::default() };
+    let mut trial = RecipeTrial {
+        toml,
+        ..RecipeTrial::default()
+    };
     for path in declarations.directories(&revision.tree) {
-        let (Some(znode), Some(declared)) = (revision.tree.get(&path), declarations.of(&path)) else {
+        let (Some(znode), Some(declared)) = (revision.tree.get(&path), declarations.of(&path))
+        else {
             continue;
         };
         // An ephemeral znode cannot have children.
@@ -53,7 +59,10 @@ pub fn trial(
 fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();
-    if indexes.get(path).is_some_and(|index| index.declared.is_some()) {
+    if indexes
+        .get(path)
+        .is_some_and(|index| index.declared.is_some())
+    {
         set_entry(&mut indexes, path, MemberIndex::of(path, znode, None));
     }
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
@@ -62,13 +71,28 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     }
 }
 
-fn match_directory(revision: &Revision, declared: &Arc<DeclaredRecipe>, path: &ZnodePath) -> TrialMatch {
+fn match_directory(
+    revision: &Revision,
+    declared: &Arc<DeclaredRecipe>,
+    path: &ZnodePath,
+) -> TrialMatch {
     const MAX_HOLDERS: usize = 3;
     let tree = &revision.tree;
-    let mut found = TrialMatch { path: path.clone(), today: recipe(revision, path), ..TrialMatch::default() };
-    let index = tree.get(path).and_then(|znode| MemberIndex::of(path, znode, Some(declared)));
-    let indexes: MemberIndexes = index.into_iter().map(|index| (path.clone(), index)).collect();
-    let Some(directory) = Directory::at(tree, &indexes, path) else { return found };
+    let mut found = TrialMatch {
+        path: path.clone(),
+        today: recipe(revision, path),
+        ..TrialMatch::default()
+    };
+    let index = tree
+        .get(path)
+        .and_then(|znode| MemberIndex::of(path, znode, Some(declared)));
+    let indexes: MemberIndexes = index
+        .into_iter()
+        .map(|index| (path.clone(), index))
+        .collect();
+    let Some(directory) = Directory::at(tree, &indexes, path) else {
+        return found;
+    };
     let members = directory.member_count(declared.member_kind());
     found.members = saturating_u32(members);
     found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
@@ -77,7 +101,9 @@ fn match_directory(revision: &Revision, declared: &Arc<DeclaredRecipe>, path: &Z
             found.waiting = lock.counts.blocked;
             found.holders = lock.rule.holders(&directory, MAX_HOLDERS);
         }
-        Some(Detection::Queue(queue)) if queue.recipe.declared.is_some() => found.waiting = queue.depth,
+        Some(Detection::Queue(queue)) if queue.recipe.declared.is_some() => {
+            found.waiting = queue.depth
+        }
         _ => {}
     }
     found

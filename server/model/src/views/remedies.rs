@@ -13,25 +13,37 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         return (Vec::new(), Vec::new());
     };
     let holders = revision.visible_members(lock.rule.holders(&directory, MAX_HOLDERS));
-    let mut remedies: Vec<HolderRemedies> =
-        holders.iter().map(|holder| holder_remedies(revision, holder)).collect();
+    let mut remedies: Vec<HolderRemedies> = holders
+        .iter()
+        .map(|holder| holder_remedies(revision, holder))
+        .collect();
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
     let cures = cures(revision.full(), path).into_iter();
-    let cures = cures.map(|(target, why)| remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| why));
+    let cures = cures
+        .map(|(target, why)| remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| why));
     (remedies, cures.collect())
 }
 
 fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
     let remedies = vec![
-        remedy(revision, RemedyKind::Revoke, &Action::Revoke(holder.into()), |plan| {
-            join_sentences(plan.effects.iter().take(1).chain(&plan.warnings))
-        }),
+        remedy(
+            revision,
+            RemedyKind::Revoke,
+            &Action::Revoke(holder.into()),
+            |plan| join_sentences(plan.effects.iter().take(1).chain(&plan.warnings)),
+        ),
         stop_client(revision, holder),
-        remedy(revision, RemedyKind::Release, &Action::Release(holder.into()), |plan| {
-            join_sentences(plan.warnings.iter().take(1))
-        }),
+        remedy(
+            revision,
+            RemedyKind::Release,
+            &Action::Release(holder.into()),
+            |plan| join_sentences(plan.warnings.iter().take(1)),
+        ),
     ];
-    HolderRemedies { path: holder.path.clone(), remedies }
+    HolderRemedies {
+        path: holder.path.clone(),
+        remedies,
+    }
 }
 
 fn remedy(
@@ -66,7 +78,9 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let server = info.and_then(|info| info.server.clone());
     let current = revision.current_client(Some(session), holder.created);
     let is_disconnected = current.is_some_and(|info| info.connected == Some(false));
-    let expires = info.and_then(|info| info.expires).filter(|_| is_disconnected);
+    let expires = info
+        .and_then(|info| info.expires)
+        .filter(|_| is_disconnected);
     let timeout = info.and_then(|info| info.timeout_ms).map_or_else(
         || "its timeout".to_owned(),
         |ms| format!("its timeout of {} s", f64::from(ms) / 1_000.0),
@@ -78,7 +92,11 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         others => format!(" {others} other ephemeral znodes are deleted with the session."),
     };
     let why = if is_disconnected {
-        let when = if expires.is_some() { "by itself".to_owned() } else { format!("within {timeout}") };
+        let when = if expires.is_some() {
+            "by itself".to_owned()
+        } else {
+            format!("within {timeout}")
+        };
         format!(
             "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client gets \
              the lock. Waiting may be enough.{others}"
@@ -93,5 +111,11 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
              killed.{others}"
         )
     };
-    Remedy { client, server, expires, ephemerals, ..Remedy::offered(RemedyKind::Stop, why, None) }
+    Remedy {
+        client,
+        server,
+        expires,
+        ephemerals,
+        ..Remedy::offered(RemedyKind::Stop, why, None)
+    }
 }

@@ -12,40 +12,66 @@ use crate::saturating_u32;
 /// case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
-    let sessions = revision.catalog.ephemerals.sessions().map(|id| summary(revision, id));
+    let sessions = revision
+        .catalog
+        .ephemerals
+        .sessions()
+        .map(|id| summary(revision, id));
     // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
     let mut rows: Vec<Session> = if query.is_empty() {
         sessions.collect()
     } else {
-        sessions.map(|row| with_locks(revision, row)).filter(|row| matches(row, &query)).collect()
+        sessions
+            .map(|row| with_locks(revision, row))
+            .filter(|row| matches(row, &query))
+            .collect()
     };
     let total = saturating_u32(rows.len());
     rows.sort_by(Session::order);
     rows.truncate(limit);
     if query.is_empty() {
-        rows = rows.into_iter().map(|row| with_locks(revision, row)).collect();
+        rows = rows
+            .into_iter()
+            .map(|row| with_locks(revision, row))
+            .collect();
     }
-    SessionList { total, rows, sources: revision.session_report.sources.clone() }
+    SessionList {
+        total,
+        rows,
+        sources: revision.session_report.sources.clone(),
+    }
 }
 
 /// One session with its locks and ephemeral znodes.
 pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     /// The maximum number of contenders that hold or wait, and of ephemeral znodes.
     const MAX_LISTED: usize = 200;
-    let (sources, ephemerals) = (revision.session_report.sources.clone(), &revision.catalog.ephemerals);
+    let (sources, ephemerals) = (
+        revision.session_report.sources.clone(),
+        &revision.catalog.ephemerals,
+    );
     if ephemerals.count(id) == 0 && !revision.session_report.clients.contains_key(&id) {
-        return SessionDetail { sources, ..SessionDetail::default() };
+        return SessionDetail {
+            sources,
+            ..SessionDetail::default()
+        };
     }
     let memberships = memberships(revision, id);
     let in_state = |states: &[MemberState]| {
-        let matching = memberships.iter().filter(|membership| states.contains(&membership.member.state));
+        let matching = memberships
+            .iter()
+            .filter(|membership| states.contains(&membership.member.state));
         matching.take(MAX_LISTED).cloned().collect()
     };
     SessionDetail {
         session: Some(Box::new(with_locks(revision, summary(revision, id)))),
         holds: in_state(&[MemberState::Holding]),
         waits: in_state(&[MemberState::Waiting, MemberState::Pending]),
-        ephemerals: revision.ephemerals(id).take(MAX_LISTED).map(|(_, path)| path.clone()).collect(),
+        ephemerals: revision
+            .ephemerals(id)
+            .take(MAX_LISTED)
+            .map(|(_, path)| path.clone())
+            .collect(),
         sources,
     }
 }
@@ -56,24 +82,44 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
     let awaited = waits.locks_awaited_by(id).into_iter();
     Session {
         session: id,
-        client_info: revision.session_report.clients.get(&id).cloned().unwrap_or_default(),
+        client_info: revision
+            .session_report
+            .clients
+            .get(&id)
+            .cloned()
+            .unwrap_or_default(),
         identity: None,
         holds: Vec::new(),
-        waits: awaited.filter(|path| revision.lock(path).is_some()).collect(),
+        waits: awaited
+            .filter(|path| revision.lock(path).is_some())
+            .collect(),
         ephemerals: revision.ephemeral_count(id),
         behind: waits.blocked_by_session(id),
-        since: revision.ephemerals(id).next().map_or_else(Timestamp::default, |(created, _)| created),
+        since: revision
+            .ephemerals(id)
+            .next()
+            .map_or_else(Timestamp::default, |(created, _)| created),
     }
 }
 
 fn with_locks(revision: &Revision, session: Session) -> Session {
     const MAX_LOCKS: usize = 100;
     let memberships = memberships(revision, session.session);
-    let identity = memberships.iter().find_map(|membership| membership.member.identity.clone());
-    let held = memberships.into_iter().filter(|membership| membership.member.state == MemberState::Holding);
+    let identity = memberships
+        .iter()
+        .find_map(|membership| membership.member.identity.clone());
+    let held = memberships
+        .into_iter()
+        .filter(|membership| membership.member.state == MemberState::Holding);
     let mut known = BTreeSet::new();
-    let held = held.map(|membership| membership.lock).filter(|lock| known.insert(lock.clone()));
-    Session { identity, holds: held.take(MAX_LOCKS).collect(), ..session }
+    let held = held
+        .map(|membership| membership.lock)
+        .filter(|lock| known.insert(lock.clone()));
+    Session {
+        identity,
+        holds: held.take(MAX_LOCKS).collect(),
+        ..session
+    }
 }
 
 /// The contenders that a session owns, the oldest first.
@@ -82,9 +128,13 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     let mut awaited_by_leases: BTreeSet<ZnodePath> = BTreeSet::new();
     let mut memberships = Vec::new();
     for (_, path) in revision.catalog.ephemerals.owned_by(id).take(MAX_SCANNED) {
-        let Some((lock_path, lock)) = revision.lock_of(path) else { continue };
-        let member =
-            revision.full().directory(&lock_path).and_then(|directory| lock.rule.member(&directory, path));
+        let Some((lock_path, lock)) = revision.lock_of(path) else {
+            continue;
+        };
+        let member = revision
+            .full()
+            .directory(&lock_path)
+            .and_then(|directory| lock.rule.member(&directory, path));
         let Some(member) = member else { continue };
         if member.state == MemberState::Pending {
             awaited_by_leases.extend(member.waits_for.clone());
@@ -97,12 +147,24 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         });
     }
     // The first waiter of a semaphore and its pending lease are one waiter.
-    memberships.retain(|LockMembership { member: Member { state, waits_for, .. }, .. }| {
-        let has_lease = waits_for.as_ref().is_some_and(|awaited| awaited_by_leases.contains(awaited));
-        *state != MemberState::Waiting || !has_lease
-    });
+    memberships.retain(
+        |LockMembership {
+             member: Member {
+                 state, waits_for, ..
+             },
+             ..
+         }| {
+            let has_lease = waits_for
+                .as_ref()
+                .is_some_and(|awaited| awaited_by_leases.contains(awaited));
+            *state != MemberState::Waiting || !has_lease
+        },
+    );
     let visible = |membership: LockMembership| {
-        Some(LockMembership { member: revision.visible_member(membership.member)?, ..membership })
+        Some(LockMembership {
+            member: revision.visible_member(membership.member)?,
+            ..membership
+        })
     };
     memberships.into_iter().filter_map(visible).collect()
 }
@@ -112,5 +174,9 @@ fn matches(session: &Session, query: &str) -> bool {
     contains(&session.session.to_string())
         || session.client_info.client.as_deref().is_some_and(contains)
         || session.identity.as_deref().is_some_and(contains)
-        || session.holds.iter().chain(&session.waits).any(|path| contains(path.as_str()))
+        || session
+            .holds
+            .iter()
+            .chain(&session.waits)
+            .any(|path| contains(path.as_str()))
 }

@@ -34,7 +34,9 @@ pub fn statistics(revision: &Revision) -> Statistics {
     let contended = || contended_locks(revision).map(|(_, lock)| lock.counts);
     Statistics {
         locks,
-        waiters: contended().map(|counts| counts.blocked).fold(0, u32::saturating_add),
+        waiters: contended()
+            .map(|counts| counts.blocked)
+            .fold(0, u32::saturating_add),
         waiting_since: contended().filter_map(|counts| counts.waiting_since).min(),
         queues: saturating_u32(revision.queues().count()),
         items: item_count(revision),

@@ -14,12 +14,17 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
     let znode = revision.tree.get(path)?;
     let data = znode.data();
     // Masked data is not truncated.
-    let mirrored_length = revision.full().tree.get(path).map_or(0, |znode| znode.data().len());
+    let mirrored_length = revision
+        .full()
+        .tree
+        .get(path)
+        .map_or(0, |znode| znode.data().len());
     Some(Node {
         path: path.clone(),
         stat: *znode.stat(),
         data: Bytes(data.to_vec()),
-        truncated: usize::try_from(znode.stat().data_length).is_ok_and(|length| length > mirrored_length),
+        truncated: usize::try_from(znode.stat().data_length)
+            .is_ok_and(|length| length > mirrored_length),
         acl: None,
         readable: znode.readable(),
         recipe: recipe(revision, path),
@@ -43,20 +48,28 @@ fn lock_or_queue(revision: &Revision, path: &ZnodePath) -> Option<PartOf> {
 
 pub(super) fn recipe(revision: &Revision, path: &ZnodePath) -> Option<RecipeNames> {
     let lock = revision.lock(path).map(|lock| &lock.recipe);
-    lock.or_else(|| Some(&revision.queue(path)?.recipe)).map(DetectedRecipe::libraries)
+    lock.or_else(|| Some(&revision.queue(path)?.recipe))
+        .map(DetectedRecipe::libraries)
 }
 
 pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     let Some(znode) = revision.tree.get(&range.path) else {
-        return ChildList { readable: true, sort: range.sort, ..ChildList::default() };
+        return ChildList {
+            readable: true,
+            sort: range.sort,
+            ..ChildList::default()
+        };
     };
     let (total, sort) = count_children(znode, range);
     let limit = range.limit as usize;
     // By name, the next child takes the place of a missing one.
-    let is_at = |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
+    let is_at =
+        |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
     let position = |around| sorted(znode, range, sort).position(|(name, _)| is_at(name, around));
     let start = range.around.as_deref().and_then(position);
-    let start = start.map_or(range.start as usize, |position| position.saturating_sub(limit / 2));
+    let start = start.map_or(range.start as usize, |position| {
+        position.saturating_sub(limit / 2)
+    });
     let rows = sorted(znode, range, sort).skip(start).take(limit);
     ChildList {
         stat: Some(*znode.stat()),
@@ -66,7 +79,9 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
         total: saturating_u32(total),
         sort,
         start: saturating_u32(start),
-        rows: rows.map(|(name, child)| child_row(revision, range, name, child)).collect(),
+        rows: rows
+            .map(|(name, child)| child_row(revision, range, name, child))
+            .collect(),
     }
 }
 
@@ -86,19 +101,29 @@ pub struct ChildPage {
 ///
 /// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if that child is deleted. Lists sorted by
 /// name have no key.
-pub fn children_after(revision: &Revision, range: &ChildRange, after: Option<&str>) -> Option<ChildPage> {
+pub fn children_after(
+    revision: &Revision,
+    range: &ChildRange,
+    after: Option<&str>,
+) -> Option<ChildPage> {
     let znode = revision.tree.get(&range.path)?;
     let (total, sort) = count_children(znode, range);
     let limit = range.limit as usize;
     let last = after.map(|cursor| {
         let (key, name) = cursor.split_once('/').unwrap_or(("", cursor));
-        let known = || znode.child(name).map_or(0, |child| sort_key(sort, name, child));
+        let known = || {
+            znode
+                .child(name)
+                .map_or(0, |child| sort_key(sort, name, child))
+        };
         (key.parse().unwrap_or_else(|_| known()), name)
     });
     let mut found: Vec<_> = match (sort, last) {
-        (ChildSort::Name, Some((_, name))) => {
-            znode.children_after(name).filter(matches(&range.query)).take(limit + 1).collect()
-        }
+        (ChildSort::Name, Some((_, name))) => znode
+            .children_after(name)
+            .filter(matches(&range.query))
+            .take(limit + 1)
+            .collect(),
         _ => sorted(znode, range, sort)
             .skip_while(|(name, child)| Some((sort_key(sort, name, child), *name)) <= last)
             .take(limit + 1)
@@ -106,12 +131,23 @@ pub fn children_after(revision: &Revision, range: &ChildRange, after: Option<&st
     };
     let has_more = found.len() > limit;
     found.truncate(limit);
-    let next = found.last().filter(|_| has_more).map(|(name, child)| match sort {
-        ChildSort::Name => (*name).to_owned(),
-        _ => format!("{}/{name}", sort_key(sort, name, child)),
-    });
-    let rows = found.into_iter().map(|(name, child)| child_row(revision, range, name, child)).collect();
-    Some(ChildPage { total: total as u64, sort, rows, next })
+    let next = found
+        .last()
+        .filter(|_| has_more)
+        .map(|(name, child)| match sort {
+            ChildSort::Name => (*name).to_owned(),
+            _ => format!("{}/{name}", sort_key(sort, name, child)),
+        });
+    let rows = found
+        .into_iter()
+        .map(|(name, child)| child_row(revision, range, name, child))
+        .collect();
+    Some(ChildPage {
+        total: total as u64,
+        sort,
+        rows,
+        next,
+    })
 }
 
 /// The number of children that match, and their order.
@@ -120,7 +156,14 @@ fn count_children(znode: &Znode, range: &ChildRange) -> (usize, ChildSort) {
         "" => znode.child_count(),
         query => znode.children().filter(matches(query)).count(),
     };
-    (total, if total > ChildSort::MAX_CHILDREN as usize { ChildSort::Name } else { range.sort })
+    (
+        total,
+        if total > ChildSort::MAX_CHILDREN as usize {
+            ChildSort::Name
+        } else {
+            range.sort
+        },
+    )
 }
 
 fn sorted<'a>(
@@ -140,7 +183,13 @@ fn sorted<'a>(
 
 fn sort_key(sort: ChildSort, name: &str, znode: &Znode) -> i64 {
     let stat = znode.stat();
-    sort.key(name, stat.ctime, stat.mtime, znode.subtree_bytes(), znode.descendants())
+    sort.key(
+        name,
+        stat.ctime,
+        stat.mtime,
+        znode.subtree_bytes(),
+        znode.descendants(),
+    )
 }
 
 fn matches(query: &str) -> impl Fn(&(&str, &Znode)) -> bool + use<> {
@@ -157,7 +206,9 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
     let stat = znode.stat();
     let may_be_directory = znode.child_count() > 0 || stat.owner().is_none();
     let path = range.path.child(name).ok();
-    let readable = path.as_ref().is_none_or(|path| is_readable(revision, path, znode));
+    let readable = path
+        .as_ref()
+        .is_none_or(|path| is_readable(revision, path, znode));
     let path = path.filter(|_| may_be_directory);
     Child {
         name: name.to_owned(),
@@ -170,7 +221,16 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         num_children: stat.num_children,
         descendants: znode.descendants(),
         subtree_bytes: znode.subtree_bytes(),
-        value: range.values.then(|| Bytes(znode.data().iter().take(Child::VALUE_BYTES).copied().collect())),
+        value: range.values.then(|| {
+            Bytes(
+                znode
+                    .data()
+                    .iter()
+                    .take(Child::VALUE_BYTES)
+                    .copied()
+                    .collect(),
+            )
+        }),
         readable,
         recipe: path.and_then(|path| recipe(revision, &path)),
     }

@@ -28,14 +28,28 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     let reachable = Reachability::of(&graph(input, &first_waiters, nodes), sessions + locks);
     // In a cycle a session can reach its own waiters, but it does not block itself.
     let own = |session: usize| {
-        let waiters = input.sessions[session].waits.iter().map(|(lock, index)| first_waiters[*lock] + index);
+        let waiters = input.sessions[session]
+            .waits
+            .iter()
+            .map(|(lock, index)| first_waiters[*lock] + index);
         let component = reachable.component[session];
-        waiters.filter(|waiter| reachable.component[*waiter] == component).count()
+        waiters
+            .filter(|waiter| reachable.component[*waiter] == component)
+            .count()
     };
-    let by_session = (0..sessions)
-        .map(|session| saturating_u32(reachable.waiters_behind(session).saturating_sub(own(session))));
+    let by_session = (0..sessions).map(|session| {
+        saturating_u32(
+            reachable
+                .waiters_behind(session)
+                .saturating_sub(own(session)),
+        )
+    });
     let by_lock = input.locks.iter().enumerate().map(|(index, lock)| {
-        saturating_u32(reachable.waiters_behind(sessions + index).max(lock.waiters.len()))
+        saturating_u32(
+            reachable
+                .waiters_behind(sessions + index)
+                .max(lock.waiters.len()),
+        )
     });
     (by_lock.collect(), by_session.collect())
 }
@@ -92,24 +106,40 @@ impl Reachability {
         let mut predecessor_counts = vec![0_usize; components.len()];
         for (index, nodes) in components.iter().enumerate() {
             let neighbors = nodes.iter().flat_map(|node| graph.neighbors(*node));
-            let others = neighbors.map(|node| component[node.index()]).filter(|other| *other != index);
+            let others = neighbors
+                .map(|node| component[node.index()])
+                .filter(|other| *other != index);
             let mut others: Vec<usize> = others.collect();
             others.sort_unstable();
             others.dedup();
-            others.iter().for_each(|other| predecessor_counts[*other] += 1);
+            others
+                .iter()
+                .for_each(|other| predecessor_counts[*other] += 1);
             successors[index] = others;
         }
         let total: usize = own_waiters.iter().sum();
         let mut waiters: Vec<usize> = Vec::with_capacity(components.len());
         let mut is_tree: Vec<bool> = Vec::with_capacity(components.len());
-        let mut search = Search { steps_left: MAX_STEPS, visited_from: vec![usize::MAX; components.len()] };
+        let mut search = Search {
+            steps_left: MAX_STEPS,
+            visited_from: vec![usize::MAX; components.len()],
+        };
         for index in 0..components.len() {
             is_tree.push(
-                successors[index].iter().all(|other| predecessor_counts[*other] == 1 && is_tree[*other]),
+                successors[index]
+                    .iter()
+                    .all(|other| predecessor_counts[*other] == 1 && is_tree[*other]),
             );
-            let found = if is_tree[index] { None } else { search.count(index, &successors, &own_waiters) };
-            let sum =
-                successors[index].iter().map(|other| waiters[*other]).sum::<usize>() + own_waiters[index];
+            let found = if is_tree[index] {
+                None
+            } else {
+                search.count(index, &successors, &own_waiters)
+            };
+            let sum = successors[index]
+                .iter()
+                .map(|other| waiters[*other])
+                .sum::<usize>()
+                + own_waiters[index];
             waiters.push(found.unwrap_or_else(|| sum.min(total)));
         }
         Self { component, waiters }
@@ -128,7 +158,12 @@ struct Search {
 
 impl Search {
     /// The sum of the waiters of all components that can be reached. `None` once no steps are left.
-    fn count(&mut self, start: usize, successors: &[Vec<usize>], waiters: &[usize]) -> Option<usize> {
+    fn count(
+        &mut self,
+        start: usize,
+        successors: &[Vec<usize>],
+        waiters: &[usize],
+    ) -> Option<usize> {
         let mut open = vec![start];
         let mut sum = 0;
         self.visited_from[start] = start;

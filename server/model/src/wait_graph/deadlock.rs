@@ -26,14 +26,28 @@ pub(super) struct TrackedDeadlock {
     pub(super) sessions: Vec<usize>,
 }
 
-pub(super) fn find(state: &ClusterState, input: &WaitInput, known: &KnownDeadlocks) -> Vec<TrackedDeadlock> {
+pub(super) fn find(
+    state: &ClusterState,
+    input: &WaitInput,
+    known: &KnownDeadlocks,
+) -> Vec<TrackedDeadlock> {
     let stuck = StuckSessions::of(input);
     let sessions = input.sessions.len();
     // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
     let mut edges = Vec::new();
     for session in (0..sessions).filter(|session| stuck.sessions[*session]) {
-        edges.extend(stuck.blocking_waits(input, session).iter().map(|(lock, _)| (session, sessions + lock)));
-        edges.extend(input.sessions[session].holds.iter().map(|lock| (sessions + lock, session)));
+        edges.extend(
+            stuck
+                .blocking_waits(input, session)
+                .iter()
+                .map(|(lock, _)| (session, sessions + lock)),
+        );
+        edges.extend(
+            input.sessions[session]
+                .holds
+                .iter()
+                .map(|lock| (sessions + lock, session)),
+        );
     }
     let graph = DiGraph::<(), (), usize>::from_edges(edges);
     let deadlocks = kosaraju_scc(&graph).into_iter().filter_map(|component| {
@@ -66,21 +80,37 @@ struct LockHolders {
 impl StuckSessions {
     /// Linear: each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
     fn of(input: &WaitInput) -> Self {
-        let sessions: Vec<bool> = input.sessions.iter().map(|session| !session.waits.is_empty()).collect();
+        let sessions: Vec<bool> = input
+            .sessions
+            .iter()
+            .map(|session| !session.waits.is_empty())
+            .collect();
         let holders = input.locks.iter().map(|lock| {
-            let holders: BTreeSet<usize> = lock.holders.iter().filter_map(|holder| holder.session).collect();
+            let holders: BTreeSet<usize> = lock
+                .holders
+                .iter()
+                .filter_map(|holder| holder.session)
+                .collect();
             LockHolders {
                 stuck: holders.iter().filter(|session| sessions[**session]).count(),
                 sessions: holders,
                 has_persistent: lock.holders.iter().any(|holder| holder.session.is_none()),
             }
         });
-        let mut stuck = Self { holders: holders.collect(), sessions };
+        let mut stuck = Self {
+            holders: holders.collect(),
+            sessions,
+        };
         let mut blocking_counts: Vec<usize> = Vec::with_capacity(input.sessions.len());
         let mut free = Vec::new();
         for (index, session) in input.sessions.iter().enumerate() {
             let locks: BTreeSet<usize> = session.waits.iter().map(|(lock, _)| *lock).collect();
-            blocking_counts.push(locks.iter().filter(|lock| stuck.blocks(input, **lock, index)).count());
+            blocking_counts.push(
+                locks
+                    .iter()
+                    .filter(|lock| stuck.blocks(input, **lock, index))
+                    .count(),
+            );
             if !locks.is_empty() && blocking_counts[index] == 0 {
                 free.push(index);
             }
@@ -124,17 +154,26 @@ impl StuckSessions {
     /// The sessions that are unblocked if one more holder can continue.
     fn unblocked_by(&self, input: &WaitInput, lock: usize, session: usize) -> Vec<usize> {
         let holders = &self.holders[lock];
-        let waiters = input.locks[lock].waiters.iter().filter_map(|waiter| waiter.session);
+        let waiters = input.locks[lock]
+            .waiters
+            .iter()
+            .filter_map(|waiter| waiter.session);
         let is_other = |waiter: &usize| *waiter != session && self.sessions[*waiter];
         let waiters: BTreeSet<usize> = waiters.filter(is_other).collect();
         let is_holder = |waiter: &usize| holders.sessions.contains(waiter);
         match holders.stuck {
             _ if input.locks[lock].any_holder => {
                 let all_stuck = self.all_stuck(input, lock);
-                waiters.into_iter().filter(|waiter| all_stuck && !is_holder(waiter)).collect()
+                waiters
+                    .into_iter()
+                    .filter(|waiter| all_stuck && !is_holder(waiter))
+                    .collect()
             }
             // Without the last stuck holder nobody is blocked. The other holders were not blocked before, either.
-            1 => waiters.into_iter().filter(|waiter| !is_holder(waiter)).collect(),
+            1 => waiters
+                .into_iter()
+                .filter(|waiter| !is_holder(waiter))
+                .collect(),
             // The only other stuck holder does not block itself.
             2 => waiters.into_iter().filter(is_holder).collect(),
             _ => Vec::new(),
@@ -144,7 +183,9 @@ impl StuckSessions {
     /// The waits that block a stuck session, each as the lock and the index among its waiters.
     fn blocking_waits(&self, input: &WaitInput, session: usize) -> Vec<(usize, usize)> {
         let waits = input.sessions[session].waits.iter().copied();
-        waits.filter(|(lock, _)| self.blocks(input, *lock, session)).collect()
+        waits
+            .filter(|(lock, _)| self.blocks(input, *lock, session))
+            .collect()
     }
 }
 
@@ -158,7 +199,13 @@ struct CycleStep {
 
 /// Each step with the lock that its session holds: the one for which the previous session waits.
 fn with_held_locks(cycle: &[CycleStep]) -> impl Iterator<Item = (&CycleStep, usize)> {
-    cycle.iter().zip(cycle.last().into_iter().chain(cycle).map(|previous| previous.lock))
+    cycle.iter().zip(
+        cycle
+            .last()
+            .into_iter()
+            .chain(cycle)
+            .map(|previous| previous.lock),
+    )
 }
 
 fn describe(
@@ -174,7 +221,11 @@ fn describe(
     let waiter = |step: &CycleStep| &input.locks[step.lock].waiters[step.waiter];
     let links = with_held_locks(&cycle).filter_map(|(step, held)| {
         let holder = holder(&input.locks[held], step.session)?;
-        Some((input.sessions[step.session].id, holder.czxid, waiter(step).czxid))
+        Some((
+            input.sessions[step.session].id,
+            holder.czxid,
+            waiter(step).czxid,
+        ))
     });
     let links: Vec<DeadlockLink> = links.collect();
     let members = with_held_locks(&cycle).map(|(step, held)| DeadlockMember {
@@ -192,11 +243,20 @@ fn describe(
         confirmed: since.millis_until(state.at) >= CONFIRMED_AFTER_MS,
         victim: find_victim(state, input, &cycle),
     };
-    Some(TrackedDeadlock { deadlock, links, since, sessions })
+    Some(TrackedDeadlock {
+        deadlock,
+        links,
+        since,
+        sessions,
+    })
 }
 
 /// The shortest cycle through the first of these sessions.
-fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> Option<Vec<CycleStep>> {
+fn find_cycle(
+    input: &WaitInput,
+    stuck: &StuckSessions,
+    sessions: &[usize],
+) -> Option<Vec<CycleStep>> {
     let start = *sessions.first()?;
     let members: BTreeSet<usize> = sessions.iter().copied().collect();
     // The step that led to each session.
@@ -205,13 +265,20 @@ fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> O
     let mut open = VecDeque::from([start]);
     while let Some(session) = open.pop_front() {
         for (lock, waiter) in stuck.blocking_waits(input, session) {
-            let step = CycleStep { session, lock, waiter };
+            let step = CycleStep {
+                session,
+                lock,
+                waiter,
+            };
             let holders = &stuck.holders[lock].sessions;
             // The holders of a lock are visited once, but one of them does not visit itself.
             if !holders.contains(&session) && !known_locks.insert(lock) {
                 continue;
             }
-            for holder in holders.iter().filter(|holder| members.contains(holder) && **holder != session) {
+            for holder in holders
+                .iter()
+                .filter(|holder| members.contains(holder) && **holder != session)
+            {
                 if *holder == start {
                     // No step leads to the start, so this ends there.
                     let mut cycle: Vec<_> =
@@ -230,7 +297,9 @@ fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> O
 }
 
 fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
-    lock.holders.iter().find(|holder| holder.session == Some(session))
+    lock.holders
+        .iter()
+        .find(|holder| holder.session == Some(session))
 }
 
 /// The releasable holder that blocks the fewest waiters. Except in a semaphore it must be the only holder, because another reader would
@@ -239,32 +308,51 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
     const MAX_CANDIDATES: usize = 100;
     let count_waiters = |session: usize| {
         let locks: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
-        locks.iter().map(|lock| input.locks[*lock].waiters.len()).sum::<usize>()
+        locks
+            .iter()
+            .map(|lock| input.locks[*lock].waiters.len())
+            .sum::<usize>()
     };
     let mut candidates: Vec<_> = with_held_locks(cycle)
         .take(MAX_CANDIDATES)
         .map(|(step, held)| {
-            (count_waiters(step.session), input.sessions[step.session].id, step.session, held)
+            (
+                count_waiters(step.session),
+                input.sessions[step.session].id,
+                step.session,
+                held,
+            )
         })
         .collect();
     candidates.sort_unstable();
-    candidates.into_iter().find_map(|(waiters, id, session, held)| {
-        let lock = &input.locks[held];
-        let is_only = lock.holders.iter().all(|holder| holder.session == Some(session));
-        let holder = holder(lock, session).filter(|_| lock.any_holder || is_only)?;
-        let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
-        plan(state, "", &Action::Release(target)).ok()?;
-        let next = lock.waiters.first().and_then(|waiter| waiter.session);
-        let next = next.map(|next| format!(" {} gets it next.", session_name(input, next)));
-        let sentence = format!(
-            "Release {}, held by {}.{} Releasing this one affects the fewest waiters.",
-            lock.path,
-            session_name(input, session),
-            next.unwrap_or_default()
-        );
-        let (lock, member) = (lock.path.clone(), holder.path.clone());
-        Some(Victim { session: id, lock, member, behind: saturating_u32(waiters), sentence })
-    })
+    candidates
+        .into_iter()
+        .find_map(|(waiters, id, session, held)| {
+            let lock = &input.locks[held];
+            let is_only = lock
+                .holders
+                .iter()
+                .all(|holder| holder.session == Some(session));
+            let holder = holder(lock, session).filter(|_| lock.any_holder || is_only)?;
+            let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
+            plan(state, "", &Action::Release(target)).ok()?;
+            let next = lock.waiters.first().and_then(|waiter| waiter.session);
+            let next = next.map(|next| format!(" {} gets it next.", session_name(input, next)));
+            let sentence = format!(
+                "Release {}, held by {}.{} Releasing this one affects the fewest waiters.",
+                lock.path,
+                session_name(input, session),
+                next.unwrap_or_default()
+            );
+            let (lock, member) = (lock.path.clone(), holder.path.clone());
+            Some(Victim {
+                session: id,
+                lock,
+                member,
+                behind: saturating_u32(waiters),
+                sentence,
+            })
+        })
 }
 
 fn session_name(input: &WaitInput, session: usize) -> String {

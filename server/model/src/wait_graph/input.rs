@@ -55,11 +55,20 @@ impl WaitInput {
         /// Limits the time for a directory with a million contenders.
         const MAX_CONTENDERS: usize = 50_000;
         let mut input = Self::default();
-        for (path, lock) in state.catalog.locks.iter().filter(|(_, lock)| lock.counts.blocked > 0) {
-            let Some(directory) = state.directory(path) else { continue };
+        for (path, lock) in state
+            .catalog
+            .locks
+            .iter()
+            .filter(|(_, lock)| lock.counts.blocked > 0)
+        {
+            let Some(directory) = state.directory(path) else {
+                continue;
+            };
             let lock_index = input.locks.len();
             let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
-            let holders: Vec<Contender> = holders.map(|member| input.contender(member, None)).collect();
+            let holders: Vec<Contender> = holders
+                .map(|member| input.contender(member, None))
+                .collect();
             let mut waiters: Vec<Contender> = Vec::new();
             let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
             for member in lock.rule.waiters(&directory, MAX_CONTENDERS) {
@@ -72,9 +81,15 @@ impl WaitInput {
                 };
                 indexes.insert(member.path.clone(), waiters.len());
                 // The owner of a pending lease has queued before it created the lease.
-                let queued = lock.counts.waiting_since.filter(|_| member.state == MemberState::Pending);
+                let queued = lock
+                    .counts
+                    .waiting_since
+                    .filter(|_| member.state == MemberState::Pending);
                 let waiter = input.contender(member, waits_for);
-                waiters.push(Contender { since: queued.unwrap_or(waiter.since), ..waiter });
+                waiters.push(Contender {
+                    since: queued.unwrap_or(waiter.since),
+                    ..waiter
+                });
             }
             for session in holders.iter().filter_map(|holder| holder.session) {
                 input.sessions[session].holds.push(lock_index);
@@ -85,10 +100,18 @@ impl WaitInput {
                 }
             }
             let any_holder = lock.kind == LockKind::Semaphore;
-            let has_free_lease =
-                any_holder && lock.capacity.is_some_and(|capacity| lock.counts.held_by < capacity);
+            let has_free_lease = any_holder
+                && lock
+                    .capacity
+                    .is_some_and(|capacity| lock.counts.held_by < capacity);
             let path = path.clone();
-            input.locks.push(ContendedLock { path, any_holder, has_free_lease, holders, waiters });
+            input.locks.push(ContendedLock {
+                path,
+                any_holder,
+                has_free_lease,
+                holders,
+                waiters,
+            });
         }
         input
     }
@@ -102,14 +125,32 @@ impl WaitInput {
     }
 
     fn contender(&mut self, member: Member, waits_for: Option<usize>) -> Contender {
-        let Member { path, czxid, created, session, identity, .. } = member;
+        let Member {
+            path,
+            czxid,
+            created,
+            session,
+            identity,
+            ..
+        } = member;
         let session = session.map(|id| self.add_session(id, identity));
-        Contender { path, session, czxid, since: created, waits_for }
+        Contender {
+            path,
+            session,
+            czxid,
+            since: created,
+            waits_for,
+        }
     }
 
     fn add_session(&mut self, id: SessionId, identity: Option<String>) -> usize {
         let index = *self.session_indexes.entry(id).or_insert_with(|| {
-            self.sessions.push(LockSession { id, identity: None, holds: Vec::new(), waits: Vec::new() });
+            self.sessions.push(LockSession {
+                id,
+                identity: None,
+                holds: Vec::new(),
+                waits: Vec::new(),
+            });
             self.sessions.len() - 1
         });
         let session = &mut self.sessions[index];

@@ -11,7 +11,11 @@ use crate::znode_plans::{restore, saved};
 const HASH: &str = "xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
 fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
-    AclEntry { scheme: scheme.to_owned(), id: id.to_owned(), permissions }
+    AclEntry {
+        scheme: scheme.to_owned(),
+        id: id.to_owned(),
+        permissions,
+    }
 }
 
 fn anyone(permissions: u32) -> AclEntry {
@@ -19,7 +23,11 @@ fn anyone(permissions: u32) -> AclEntry {
 }
 
 fn request(revision: &Revision, path: &str, acl: &[AclEntry]) -> SetAcl {
-    SetAcl { target: target(revision, path), acl_version: 3, acl: acl.to_vec() }
+    SetAcl {
+        target: target(revision, path),
+        acl_version: 3,
+        acl: acl.to_vec(),
+    }
 }
 
 fn set_acl(revision: &Revision, path: &str, acl: &[AclEntry]) -> Result<Plan, RefusalCode> {
@@ -40,7 +48,14 @@ fn set_acl_warns_if_console_may_lose_access() {
     let revision = app();
     let acl = [anyone(31), entry("ip", "10.0.0.0/8", 1)];
     let plan = set_acl(&revision, "/app/config", &acl).unwrap();
-    assert_eq!(plan.steps, [Step::SetAcl { path: at("/app/config"), acl_version: 3, acl: acl.to_vec() }]);
+    assert_eq!(
+        plan.steps,
+        [Step::SetAcl {
+            path: at("/app/config"),
+            acl_version: 3,
+            acl: acl.to_vec()
+        }]
+    );
     assert!(plan.warnings.is_empty() && plan.always_needs_confirmation());
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();
@@ -57,7 +72,10 @@ fn set_acl_warns_if_console_may_lose_access() {
 fn set_acl_refuses_lockout_and_invalid_entries() {
     let revision = app();
     for acl in [vec![], vec![anyone(15)]] {
-        assert_eq!(set_acl(&revision, "/app/config", &acl), Err(RefusalCode::NotAllowed));
+        assert_eq!(
+            set_acl(&revision, "/app/config", &acl),
+            Err(RefusalCode::NotAllowed)
+        );
     }
     for invalid in [
         anyone(0),
@@ -74,14 +92,29 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
         entry("x 509", "ana", 31),
     ] {
         let acl = [entry("ip", "::1", 31), invalid];
-        assert_eq!(set_acl(&revision, "/app/config", &acl), Err(RefusalCode::BadRequest), "{:?}", acl[1]);
+        assert_eq!(
+            set_acl(&revision, "/app/config", &acl),
+            Err(RefusalCode::BadRequest),
+            "{:?}",
+            acl[1]
+        );
     }
-    assert_eq!(set_acl(&revision, "/app/config", &[anyone(31), anyone(1)]), Err(RefusalCode::BadRequest));
+    assert_eq!(
+        set_acl(&revision, "/app/config", &[anyone(31), anyone(1)]),
+        Err(RefusalCode::BadRequest)
+    );
     let redacted = entry("digest", "ana:x", 31);
-    assert_eq!(set_acl(&revision, "/app/config", &[anyone(31), redacted]), Err(RefusalCode::NoAuth));
+    assert_eq!(
+        set_acl(&revision, "/app/config", &[anyone(31), redacted]),
+        Err(RefusalCode::NoAuth)
+    );
     let holder = first_lock(&revision).holders[0].path.to_string();
     for path in ["/", "/zookeeper/quota", "/zooscope/ops", &holder] {
-        assert_eq!(set_acl(&revision, path, &[anyone(31)]), Err(RefusalCode::NotAllowed), "{path}");
+        assert_eq!(
+            set_acl(&revision, path, &[anyone(31)]),
+            Err(RefusalCode::NotAllowed),
+            "{path}"
+        );
     }
 }
 
@@ -89,23 +122,57 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
 fn acl_is_set_for_locks_in_use() {
     let revision = app();
     let codes = |path: &str, acl: &[AclEntry]| -> Result<(usize, Vec<String>), RefusalCode> {
-        let tree = acl_tree(&revision, &request(&revision, path, acl)).map_err(|refusal| refusal.code)?;
-        let codes: Vec<String> = tree.warnings.into_iter().map(|warning| warning.code).collect();
+        let tree =
+            acl_tree(&revision, &request(&revision, path, acl)).map_err(|refusal| refusal.code)?;
+        let codes: Vec<String> = tree
+            .warnings
+            .into_iter()
+            .map(|warning| warning.code)
+            .collect();
         Ok((tree.znodes.len(), codes))
     };
-    assert_eq!(codes("/app", &[anyone(31)]), Ok((4, vec!["contains_recipes".to_owned()])));
-    assert_eq!(codes("/app/config", &[anyone(1), entry("ip", "::1", 31)]).unwrap().1, ["console_access"]);
-    assert_eq!(codes("/app", &[anyone(15)]), Err(RefusalCode::NotAllowed), "nobody could administer");
-    assert_eq!(codes("/zookeeper", &[anyone(31)]), Err(RefusalCode::NotAllowed));
-    let long: Vec<_> = (0..100).map(|number| entry("ip", &format!("10.0.0.{number}"), 31)).collect();
+    assert_eq!(
+        codes("/app", &[anyone(31)]),
+        Ok((4, vec!["contains_recipes".to_owned()]))
+    );
+    assert_eq!(
+        codes("/app/config", &[anyone(1), entry("ip", "::1", 31)])
+            .unwrap()
+            .1,
+        ["console_access"]
+    );
+    assert_eq!(
+        codes("/app", &[anyone(15)]),
+        Err(RefusalCode::NotAllowed),
+        "nobody could administer"
+    );
+    assert_eq!(
+        codes("/zookeeper", &[anyone(31)]),
+        Err(RefusalCode::NotAllowed)
+    );
+    let long: Vec<_> = (0..100)
+        .map(|number| entry("ip", &format!("10.0.0.{number}"), 31))
+        .collect();
     assert_eq!(codes("/app", &long), Err(RefusalCode::BadRequest));
 
     let holder = first_lock(&revision).holders[0].path.to_string();
-    let actions =
-        [holder.as_str(), "/app"].map(|path| Action::SetAcl(request(&revision, path, &[anyone(31)])));
-    let part = Action::Batch(Batch { actions: actions.to_vec() });
-    assert_eq!(try_plan(&revision, &part), Err(RefusalCode::BadRequest), "this would be one transaction");
-    assert_eq!(plan_tree_part(&revision, "demo", &part).unwrap().steps.len(), 2);
+    let actions = [holder.as_str(), "/app"]
+        .map(|path| Action::SetAcl(request(&revision, path, &[anyone(31)])));
+    let part = Action::Batch(Batch {
+        actions: actions.to_vec(),
+    });
+    assert_eq!(
+        try_plan(&revision, &part),
+        Err(RefusalCode::BadRequest),
+        "this would be one transaction"
+    );
+    assert_eq!(
+        plan_tree_part(&revision, "demo", &part)
+            .unwrap()
+            .steps
+            .len(),
+        2
+    );
 }
 
 #[test]
@@ -116,7 +183,10 @@ fn acl_of_too_large_subtree_is_refused() {
     }
     let revision = tree.revision();
     let action = request(&revision, "/many", &[anyone(31)]);
-    assert_eq!(acl_tree(&revision, &action).unwrap().znodes.len(), SetAcl::MAX_ZNODES);
+    assert_eq!(
+        acl_tree(&revision, &action).unwrap().znodes.len(),
+        SetAcl::MAX_ZNODES
+    );
     tree.dir("/many/more");
     let refusal = acl_tree(&tree.after(&revision), &action).unwrap_err();
     assert_eq!(refusal.code, RefusalCode::DataTooLarge);
@@ -125,15 +195,30 @@ fn acl_of_too_large_subtree_is_refused() {
 #[test]
 fn restore_writes_old_acls_back() {
     let revision = app();
-    let saved = |path, czxid| SavedZnode { acl_version: 3, acl: vec![anyone(31)], ..saved(path, czxid, 0) };
+    let saved = |path, czxid| SavedZnode {
+        acl_version: 3,
+        acl: vec![anyone(31)],
+        ..saved(path, czxid, 0)
+    };
     let restore = |saved: &[SavedZnode]| restore(&revision, Restoration::SetAcl, saved);
     let czxid = |path| target(&revision, path).czxid;
     let config = saved("/app/config", czxid("/app/config"));
     let plan = restore(std::slice::from_ref(&config)).unwrap();
-    assert!(matches!(plan.steps[..], [Step::SetAcl { acl_version: 4, .. }]), "{:?}", plan.steps);
+    assert!(
+        matches!(plan.steps[..], [Step::SetAcl { acl_version: 4, .. }]),
+        "{:?}",
+        plan.steps
+    );
     assert_eq!(Restoration::of(&plan), Restoration::SetAcl);
     let recreated = saved("/app/lock", Zxid(99));
-    assert_eq!(restore(std::slice::from_ref(&recreated)), Err(RefusalCode::Changed));
+    assert_eq!(
+        restore(std::slice::from_ref(&recreated)),
+        Err(RefusalCode::Changed)
+    );
     let plan = restore(&[saved("/app", czxid("/app")), config, recreated]).unwrap();
-    assert_eq!((plan.steps.len(), plan.excluded.len()), (2, 1), "the others are restored");
+    assert_eq!(
+        (plan.steps.len(), plan.excluded.len()),
+        (2, 1),
+        "the others are restored"
+    );
 }

@@ -21,14 +21,24 @@ fn unknown_lock_is_found_by_its_watches() {
     let mut zk = TestTree::default();
     let members = add_contenders(&mut zk, &[1, 2, 3]);
     let revision = zk.revision();
-    assert_eq!(views::lock(&revision, &at("/workers"), 9), None, "it may be a group");
+    assert_eq!(
+        views::lock(&revision, &at("/workers"), 9),
+        None,
+        "it may be a group"
+    );
     assert_eq!(revision.lock_candidates(), [at("/workers")]);
 
     let in_order: Watches<'_> = &[(&members[0], &[2]), (&members[1], &[3])];
     let found = with_report(&revision, watches(&revision, "/workers", 1, in_order));
     let lock = lock_at(&found, "/workers");
-    assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Likely));
-    assert_eq!((lock.holders[0].path.as_str(), lock.blocked), (members[0].as_str(), 2));
+    assert_eq!(
+        (lock.kind, lock.confidence),
+        (LockKind::Mutex, Confidence::Likely)
+    );
+    assert_eq!(
+        (lock.holders[0].path.as_str(), lock.blocked),
+        (members[0].as_str(), 2)
+    );
     assert_eq!(found.lock_candidates(), []);
 
     // The last contender watches nobody, and the directory is still a lock. After it is recreated, it is not.
@@ -45,7 +55,10 @@ fn unknown_lock_is_found_by_its_watches() {
     let mut recreated = TestTree::default();
     recreated.advance(1_000);
     add_contenders(&mut recreated, &[4, 5]);
-    assert_eq!(views::lock(&recreated.after(&contended), &at("/workers"), 9), None);
+    assert_eq!(
+        views::lock(&recreated.after(&contended), &at("/workers"), 9),
+        None
+    );
 }
 
 #[test]
@@ -73,13 +86,23 @@ fn lock_candidates_have_numbers_and_several_sessions() {
         (&[("a0000000001", 1), ("b0000000002", 1)], false),
         (&[("a0000000001", 1), ("b0000000002", 0)], false),
         (&[("a", 1), ("b", 2)], false),
-        (&[("serverUri=a;sequence=0000000001", 1), ("serverUri=b;sequence=0000000002", 2)], false),
+        (
+            &[
+                ("serverUri=a;sequence=0000000001", 1),
+                ("serverUri=b;sequence=0000000002", 2),
+            ],
+            false,
+        ),
         (&[("lock-0000000001", 1), ("lock-0000000002", 2)], false),
     ] {
         let mut zk = TestTree::default();
         for (name, session) in children {
             zk.ephemeral(&format!("/workers/{name}"), *session);
         }
-        assert_eq!(!zk.revision().lock_candidates().is_empty(), is_candidate, "{children:?}");
+        assert_eq!(
+            !zk.revision().lock_candidates().is_empty(),
+            is_candidate,
+            "{children:?}"
+        );
     }
 }

@@ -13,7 +13,10 @@ fn names(list: &ChildList) -> Vec<&str> {
 }
 
 fn range(sort: ChildSort, limit: u32) -> ChildRange {
-    ChildRange { sort, ..ChildRange::first(at("/d"), limit) }
+    ChildRange {
+        sort,
+        ..ChildRange::first(at("/d"), limit)
+    }
 }
 
 /// The rows of all pages.
@@ -51,7 +54,11 @@ fn children_are_sorted_in_each_order() {
         assert_eq!((list.descendants, list.subtree_bytes), (7, 12));
         assert!(list.rows.is_sorted_by(|a, b| a.order(b, sort).is_lt()));
         for limit in 1..4 {
-            assert_eq!(paged_names(&revision, &range(sort, limit)), expected, "{sort:?}, {limit} each");
+            assert_eq!(
+                paged_names(&revision, &range(sort, limit)),
+                expected,
+                "{sort:?}, {limit} each"
+            );
         }
     }
 }
@@ -63,10 +70,15 @@ fn page_continues_after_a_deleted_child() {
         zk.create(&format!("/d/{name}"), 0, &vec![0; size]);
     }
     let by_size = range(ChildSort::Size, 2);
-    let next = views::children_after(&zk.revision(), &by_size, None).unwrap().next;
+    let next = views::children_after(&zk.revision(), &by_size, None)
+        .unwrap()
+        .next;
     zk.delete("/d/c");
     let rest = views::children_after(&zk.revision(), &by_size, next.as_deref()).unwrap();
-    assert_eq!((rest.rows[0].name.as_str(), rest.rows.len(), rest.next), ("a", 1, None));
+    assert_eq!(
+        (rest.rows[0].name.as_str(), rest.rows.len(), rest.next),
+        ("a", 1, None)
+    );
 }
 
 #[test]
@@ -77,15 +89,29 @@ fn range_is_centred_on_a_child() {
     }
     let revision = zk.revision();
     let around = |sort, name: &str| {
-        let range = ChildRange { around: Some(name.to_owned()), values: true, ..range(sort, 4) };
+        let range = ChildRange {
+            around: Some(name.to_owned()),
+            values: true,
+            ..range(sort, 4)
+        };
         views::children(&revision, &range)
     };
     let list = around(ChildSort::Name, "n12");
-    assert_eq!((names(&list), list.start, list.total), (vec!["n10", "n11", "n12", "n13"], 10, 20));
+    assert_eq!(
+        (names(&list), list.start, list.total),
+        (vec!["n10", "n11", "n12", "n13"], 10, 20)
+    );
     assert_eq!(list.rows[0].value.as_ref().unwrap().0.len(), 200);
-    assert_eq!(around(ChildSort::Name, "n115").start, 10, "the place of a missing name");
+    assert_eq!(
+        around(ChildSort::Name, "n115").start,
+        10,
+        "the place of a missing name"
+    );
     assert_eq!(around(ChildSort::Name, "n00").start, 0);
-    assert_eq!(names(&around(ChildSort::Size, "n12")), ["n14", "n13", "n12", "n11"]);
+    assert_eq!(
+        names(&around(ChildSort::Size, "n12")),
+        ["n14", "n13", "n12", "n11"]
+    );
 }
 
 #[test]
@@ -98,7 +124,15 @@ fn large_directories_are_sorted_by_name() {
     let newest = range(ChildSort::Created, 1);
     let list = views::children(&revision, &newest);
     assert_eq!((list.sort, names(&list)), (ChildSort::Name, vec!["000000"]));
-    assert_eq!(views::children_after(&revision, &newest, None).unwrap().sort, ChildSort::Name);
-    let some = ChildRange { query: "0100".to_owned(), ..newest };
+    assert_eq!(
+        views::children_after(&revision, &newest, None)
+            .unwrap()
+            .sort,
+        ChildSort::Name
+    );
+    let some = ChildRange {
+        query: "0100".to_owned(),
+        ..newest
+    };
     assert_eq!(names(&views::children(&revision, &some)), ["010000"]);
 }

@@ -12,7 +12,13 @@ use crate::test_tree::{TestTree, hex};
 
 fn move_item(revision: &Revision, item: &Item, to: Option<&str>) -> Result<Plan, RefusalCode> {
     let to = to.map(at);
-    try_plan(revision, &Action::DeadLetter(DeadLetter { target: Target::from(item), to }))
+    try_plan(
+        revision,
+        &Action::DeadLetter(DeadLetter {
+            target: Target::from(item),
+            to,
+        }),
+    )
 }
 
 fn replay(revision: &Revision, item: &Item) -> Result<Plan, RefusalCode> {
@@ -23,7 +29,11 @@ fn replay(revision: &Revision, item: &Item) -> Result<Plan, RefusalCode> {
 fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
     let mut zk = TestTree::default();
     zk.create("/app/q/entry-100-0000000004", 0, b"job");
-    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
+    zk.create(
+        "/app/q-dead-letter/letter-0badcafe-0000000000000000007",
+        0,
+        b"poison",
+    );
     let letter = DeadLetterOrigin {
         queue: at("/app/q"),
         origin: at(origin),
@@ -36,7 +46,11 @@ fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
         audit_id: "00".into(),
     };
     let data = serde_json::to_vec(&letter).unwrap();
-    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007/origin", 0, &data);
+    zk.create(
+        "/app/q-dead-letter/letter-0badcafe-0000000000000000007/origin",
+        0,
+        &data,
+    );
     zk
 }
 
@@ -51,9 +65,17 @@ fn dead_letter_plan_stores_origin() {
     assert_eq!(
         plan.steps,
         [
-            Step::TryLock { path: at("/r/kazoo-2.11/lqueue/taken/entry-010-0000000002") },
-            Step::CreateDirectory { path: letter.parent().unwrap(), acl_of: entries.clone() },
-            Step::Rename { from: free.path.clone(), path: letter.clone() },
+            Step::TryLock {
+                path: at("/r/kazoo-2.11/lqueue/taken/entry-010-0000000002")
+            },
+            Step::CreateDirectory {
+                path: letter.parent().unwrap(),
+                acl_of: entries.clone()
+            },
+            Step::Rename {
+                from: free.path.clone(),
+                path: letter.clone()
+            },
             Step::CreateOrigin {
                 path: letter.child("origin").unwrap(),
                 of: free.path.clone(),
@@ -64,14 +86,30 @@ fn dead_letter_plan_stores_origin() {
     );
     let taken = item(&recorded, queue.as_str(), 0);
     assert_eq!(move_item(&recorded, &taken, None), Err(RefusalCode::Taken));
-    let steps = move_item(&recorded, &free, Some("/dead/letters")).unwrap().steps.into_iter();
-    let created: Vec<_> = steps.filter(|step| matches!(step, Step::CreateDirectory { .. })).collect();
-    let directory = |path| Step::CreateDirectory { path: at(path), acl_of: entries.clone() };
+    let steps = move_item(&recorded, &free, Some("/dead/letters"))
+        .unwrap()
+        .steps
+        .into_iter();
+    let created: Vec<_> = steps
+        .filter(|step| matches!(step, Step::CreateDirectory { .. }))
+        .collect();
+    let directory = |path| Step::CreateDirectory {
+        path: at(path),
+        acl_of: entries.clone(),
+    };
     assert_eq!(created, [directory("/dead"), directory("/dead/letters")]);
-    for reserved in
-        ["/r/kazoo-2.11/lqueue/entries/dead", "/r/kazoo-2.11/lqueue", "/zookeeper/dead", "/zooscope/ops", "/"]
-    {
-        assert_eq!(move_item(&recorded, &free, Some(reserved)), Err(RefusalCode::NotAllowed), "{reserved}");
+    for reserved in [
+        "/r/kazoo-2.11/lqueue/entries/dead",
+        "/r/kazoo-2.11/lqueue",
+        "/zookeeper/dead",
+        "/zooscope/ops",
+        "/",
+    ] {
+        assert_eq!(
+            move_item(&recorded, &free, Some(reserved)),
+            Err(RefusalCode::NotAllowed),
+            "{reserved}"
+        );
     }
 }
 
@@ -96,22 +134,38 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
     assert_eq!(
         plan.steps,
         [
-            Step::Delete { path: origin.clone(), version: 0 },
-            Step::Move { from: letter.path.clone(), prefix: at("/app/q/entry-100-") },
+            Step::Delete {
+                path: origin.clone(),
+                version: 0
+            },
+            Step::Move {
+                from: letter.path.clone(),
+                prefix: at("/app/q/entry-100-")
+            },
         ]
     );
     assert!(plan.warnings[0].sentence.contains("it breaks the consumer"));
     let plan = try_plan(&revision, &Action::Delete(Target::from(&letter))).unwrap();
-    let deleted: Vec<_> = plan.deleted_znodes().map(|znode| znode.path.clone()).collect();
+    let deleted: Vec<_> = plan
+        .deleted_znodes()
+        .map(|znode| znode.path.clone())
+        .collect();
     assert_eq!(deleted, [letter.path.clone(), origin]);
     for action in [
         Action::Requeue(Target::from(&letter).into()),
-        Action::DeadLetter(DeadLetter { target: Target::from(&letter), to: None }),
+        Action::DeadLetter(DeadLetter {
+            target: Target::from(&letter),
+            to: None,
+        }),
     ] {
         assert_eq!(try_plan(&revision, &action), Err(RefusalCode::NotAllowed));
     }
     let items = views::items(&revision, &at("/app/q"), 0, 9).unwrap();
-    assert_eq!(replay(&revision, &items[0]), Err(RefusalCode::NotAllowed), "it is not a dead letter");
+    assert_eq!(
+        replay(&revision, &items[0]),
+        Err(RefusalCode::NotAllowed),
+        "it is not a dead letter"
+    );
 }
 
 #[test]
@@ -119,12 +173,23 @@ fn dead_letter_without_origin_is_recognised() {
     let mut zk = TestTree::default();
     zk.dir("/app/q-dead-letter");
     let empty = zk.revision();
-    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
+    zk.create(
+        "/app/q-dead-letter/letter-0badcafe-0000000000000000007",
+        0,
+        b"poison",
+    );
     let without_origin = zk.after(&empty);
-    assert_eq!(item(&without_origin, "/app/q-dead-letter", 0).dead_letter_origin, None);
+    assert_eq!(
+        item(&without_origin, "/app/q-dead-letter", 0).dead_letter_origin,
+        None
+    );
     let complete =
         with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-").after(&without_origin);
-    assert!(item(&complete, "/app/q-dead-letter", 0).dead_letter_origin.is_some());
+    assert!(
+        item(&complete, "/app/q-dead-letter", 0)
+            .dead_letter_origin
+            .is_some()
+    );
 }
 
 #[test]
@@ -136,7 +201,11 @@ fn foreign_dead_letter_origin_is_refused() {
     ] {
         let revision = with_dead_letter(origin, prefix).revision();
         let letter = item(&revision, "/app/q-dead-letter", 0);
-        assert_eq!(replay(&revision, &letter), Err(RefusalCode::NotAllowed), "{prefix}");
+        assert_eq!(
+            replay(&revision, &letter),
+            Err(RefusalCode::NotAllowed),
+            "{prefix}"
+        );
     }
     let mut zk = with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-");
     zk.delete("/app/q/entry-100-0000000004");
@@ -145,7 +214,11 @@ fn foreign_dead_letter_origin_is_refused() {
     assert!(replay(&revision, &letter).is_ok(), "the queue is empty");
     zk.delete("/app/q");
     let revision = zk.revision();
-    assert_eq!(replay(&revision, &letter), Err(RefusalCode::NotAllowed), "the queue is deleted");
+    assert_eq!(
+        replay(&revision, &letter),
+        Err(RefusalCode::NotAllowed),
+        "the queue is deleted"
+    );
 }
 
 #[test]

@@ -4,21 +4,23 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{Catalog, Declarations, DeclaredRecipe, Revision, Tree, built_in_recipes, plan, views};
+use zooscope_model::{
+    Catalog, Declarations, DeclaredRecipe, Revision, Tree, built_in_recipes, plan, views,
+};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::{
-    Action, ClusterStatus, Confidence, Declaration, LockKind, LockMode, MemberState, QueueKind, RefusalCode,
-    Step, Target, Timestamp, Zxid,
+    Action, ClusterStatus, Confidence, Declaration, LockKind, LockMode, MemberState, QueueKind,
+    RefusalCode, Step, Target, Timestamp, Zxid,
 };
 
 use crate::fixture::{Fixture, fixture};
 use crate::properties::{apply, assert_counts_match_members, change, tree_of};
 use crate::restricted::NameRules;
 use crate::support::{
-    all_locks, all_queues, assert_contains, at, declaration, declarations, info, lock_at, record, target,
-    try_plan,
+    all_locks, all_queues, assert_contains, at, declaration, declarations, info, lock_at, record,
+    target, try_plan,
 };
 
 /// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode. Missing parents are created.
@@ -32,7 +34,8 @@ fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
 
 pub(crate) fn declared_revision(tree: Tree, declarations: Arc<Declarations>) -> Revision {
     let at = Timestamp(1_000_000);
-    let first = Revision::first(info(ClusterStatus::Scanning), at).with_declarations(declarations, at);
+    let first =
+        Revision::first(info(ClusterStatus::Scanning), at).with_declarations(declarations, at);
     first.next(tree, info(ClusterStatus::Live), at)
 }
 
@@ -57,13 +60,22 @@ fn invalid_declaration_names_its_key() {
         (|d| d.members = r"\w{1000}\w{1000}".into(), "members"),
         (|d| d.members = "(?<priority>a)".into(), "members"),
         (|d| d.kind = DeclaredKind::PriorityQueue, "members"),
-        (|d| (d.kind, d.members) = (DeclaredKind::PriorityQueue, r"(?<priority>\d+)".into()), "members"),
+        (
+            |d| (d.kind, d.members) = (DeclaredKind::PriorityQueue, r"(?<priority>\d+)".into()),
+            "members",
+        ),
         (|d| d.kind = DeclaredKind::ReadWrite, "readers"),
         (|d| d.readers = Some("r".into()), "readers"),
         (|d| d.kind = DeclaredKind::Semaphore, "capacity"),
-        (|d| (d.kind, d.capacity) = (DeclaredKind::Semaphore, Some(0)), "capacity"),
+        (
+            |d| (d.kind, d.capacity) = (DeclaredKind::Semaphore, Some(0)),
+            "capacity",
+        ),
         (|d| d.capacity = Some(2), "capacity"),
-        (|d| d.identity = IdentityDecoder::Json("owner".into()), "identity"),
+        (
+            |d| d.identity = IdentityDecoder::Json("owner".into()),
+            "identity",
+        ),
     ];
     let right = declaration("a", "/app/*", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
     DeclaredRecipe::new(right.clone()).unwrap();
@@ -72,22 +84,50 @@ fn invalid_declaration_names_its_key() {
         change(&mut wrong);
         let error = DeclaredRecipe::new(wrong.clone()).expect_err(key);
         assert_eq!(error.key(), key, "{wrong:?}: {error}");
-        assert!(error.to_string().len() > 20 && !error.to_string().contains('\n'), "{error}");
+        assert!(
+            error.to_string().len() > 20 && !error.to_string().contains('\n'),
+            "{error}"
+        );
     }
-    let twice = Declarations::default().with(DeclaredRecipe::new(right.clone()).unwrap()).unwrap();
-    assert_eq!(twice.with(DeclaredRecipe::new(right).unwrap()).unwrap_err().key(), "name");
+    let twice = Declarations::default()
+        .with(DeclaredRecipe::new(right.clone()).unwrap())
+        .unwrap();
+    assert_eq!(
+        twice
+            .with(DeclaredRecipe::new(right).unwrap())
+            .unwrap_err()
+            .key(),
+        "name"
+    );
 }
 
 #[test]
 fn declared_mutex_uses_signed_numbers_and_identity() {
     let mutex = Declaration {
         identity: IdentityDecoder::Json("/owner/host".into()),
-        ..declaration("orders", "/app/*/locks/*", DeclaredKind::Mutex, r"w-(?<sequence>-?\d+)")
+        ..declaration(
+            "orders",
+            "/app/*/locks/*",
+            DeclaredKind::Mutex,
+            r"w-(?<sequence>-?\d+)",
+        )
     };
     let tree = tree(&[
-        ("/app/eu/locks/a/w-0000000002", 7, r#"{"owner": {"host": "h2"}}"#),
-        ("/app/eu/locks/a/w--000000001", 8, r#"{"owner": {"host": "h1"}}"#),
-        ("/app/eu/locks/a/w-99999999999", 9, "a number that ZooKeeper cannot assign"),
+        (
+            "/app/eu/locks/a/w-0000000002",
+            7,
+            r#"{"owner": {"host": "h2"}}"#,
+        ),
+        (
+            "/app/eu/locks/a/w--000000001",
+            8,
+            r#"{"owner": {"host": "h1"}}"#,
+        ),
+        (
+            "/app/eu/locks/a/w-99999999999",
+            9,
+            "a number that ZooKeeper cannot assign",
+        ),
         ("/app/eu/locks/b", 0, ""),
         ("/app/eu/locks/c/other", 0, ""),
     ]);
@@ -100,16 +140,29 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
     );
     let lock = views::lock(&revision, &locks[0], 10).unwrap();
     assert_eq!(lock.recipe.to_string(), "declared.orders");
-    assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Declared));
+    assert_eq!(
+        (lock.kind, lock.confidence),
+        (LockKind::Mutex, Confidence::Declared)
+    );
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 1));
     assert_eq!(names(&lock.holders), ["w--000000001"]);
     assert_eq!(lock.holders[0].identity.as_deref(), Some("h1"));
-    assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.holders[0].path));
-    let foreign = lock.findings.iter().find(|finding| finding.code == "foreign_child").unwrap();
+    assert_eq!(
+        lock.waiters[0].waits_for.as_ref(),
+        Some(&lock.holders[0].path)
+    );
+    let foreign = lock
+        .findings
+        .iter()
+        .find(|finding| finding.code == "foreign_child")
+        .unwrap();
     assert_contains(&foreign.sentence, "w-99999999999");
     assert_contains(&foreign.sentence, "`members`");
     let because = views::lock_detection_reason(&revision, &locks[0]);
-    assert!(because.starts_with("The configuration declares it as `orders`: "), "{because}");
+    assert!(
+        because.starts_with("The configuration declares it as `orders`: "),
+        "{because}"
+    );
     let idle = views::lock(&revision, &locks[1], 10).unwrap();
     assert_eq!((idle.held_by, idle.blocked), (0, 0));
 }
@@ -130,10 +183,20 @@ fn first_members_hold_declared_semaphore() {
     let revision = declared_revision(tree, declarations([semaphore]));
     let lock = lock_at(&revision, "/slots");
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(2), 2, 2));
-    assert_eq!((names(&lock.holders), names(&lock.waiters)), (vec!["z", "c"], vec!["b", "a"]));
+    assert_eq!(
+        (names(&lock.holders), names(&lock.waiters)),
+        (vec!["z", "c"], vec!["b", "a"])
+    );
     assert_eq!(lock.holders[0].identity.as_deref(), Some("017f"));
-    assert_eq!((lock.holders[0].sequence, lock.holders[0].mode), (None, LockMode::Lease));
-    assert_eq!(lock.waiters[0].waits_for, Some(at("/slots")), "any holder makes room");
+    assert_eq!(
+        (lock.holders[0].sequence, lock.holders[0].mode),
+        (None, LockMode::Lease)
+    );
+    assert_eq!(
+        lock.waiters[0].waits_for,
+        Some(at("/slots")),
+        "any holder makes room"
+    );
     assert_eq!(lock.waiters[1].waits_for, Some(at("/slots")));
 }
 
@@ -142,9 +205,19 @@ fn declared_kinds_have_their_holder_rules() {
     let all = declarations([
         Declaration {
             readers: Some("^r".into()),
-            ..declaration("rw", "/rw", DeclaredKind::ReadWrite, r"[rw](?<sequence>\d+)")
+            ..declaration(
+                "rw",
+                "/rw",
+                DeclaredKind::ReadWrite,
+                r"[rw](?<sequence>\d+)",
+            )
         },
-        declaration("lead", "/lead", DeclaredKind::Election, r"c(?<sequence>\d+)"),
+        declaration(
+            "lead",
+            "/lead",
+            DeclaredKind::Election,
+            r"c(?<sequence>\d+)",
+        ),
         declaration("crew", "/crew", DeclaredKind::Group, ".*"),
     ]);
     let tree = tree(&[
@@ -161,20 +234,35 @@ fn declared_kinds_have_their_holder_rules() {
     let rw = lock("/rw");
     assert_eq!(names(&rw.holders), ["r0000000001", "r0000000002"]);
     assert_eq!(names(&rw.waiters), ["w0000000003", "r0000000004"]);
-    assert_eq!((rw.waiters[0].mode, rw.waiters[1].mode), (LockMode::Write, LockMode::Read));
+    assert_eq!(
+        (rw.waiters[0].mode, rw.waiters[1].mode),
+        (LockMode::Write, LockMode::Read)
+    );
     assert_eq!(
         (lock("/lead").kind, lock("/lead").holders[0].mode),
         (LockKind::Election, LockMode::Candidate)
     );
     let crew = lock("/crew");
-    assert_eq!((crew.kind, names(&crew.holders)), (LockKind::Group, vec!["b", "a"]));
-    assert!(crew.holders.iter().all(|member| member.state == MemberState::Present));
+    assert_eq!(
+        (crew.kind, names(&crew.holders)),
+        (LockKind::Group, vec!["b", "a"])
+    );
+    assert!(
+        crew.holders
+            .iter()
+            .all(|member| member.state == MemberState::Present)
+    );
 }
 
 #[test]
 fn declared_queues_are_sorted_by_number_or_priority() {
     let all = declarations([
-        declaration("jobs", "/jobs", DeclaredKind::Queue, r"job-(?<sequence>\d+)"),
+        declaration(
+            "jobs",
+            "/jobs",
+            DeclaredKind::Queue,
+            r"job-(?<sequence>\d+)",
+        ),
         declaration(
             "ranked",
             "/ranked",
@@ -203,18 +291,35 @@ fn declared_queues_are_sorted_by_number_or_priority() {
         items.into_iter().map(|item| item.name).collect()
     };
     assert_eq!(items("/jobs"), ["job-0000000001", "job-0000000002"]);
-    assert_eq!(items("/ranked"), ["p-1-0000000002", "p5-0000000000", "p5-0000000001"]);
+    assert_eq!(
+        items("/ranked"),
+        ["p-1-0000000002", "p5-0000000000", "p5-0000000001"]
+    );
     assert_eq!(items("/bare"), ["z", "a"]);
     let ranked = views::queue(&revision, &at("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),
         (QueueKind::Priority, 3, Confidence::Declared)
     );
-    assert_eq!(ranked.oldest, Some(Timestamp(7)), "the lowest number, not the highest priority");
-    assert_eq!(views::items(&revision, &at("/ranked"), 0, 1).unwrap()[0].priority, Some(-1));
-    assert_eq!(views::queue(&revision, &at("/bare")).unwrap().oldest, Some(Timestamp(9)));
+    assert_eq!(
+        ranked.oldest,
+        Some(Timestamp(7)),
+        "the lowest number, not the highest priority"
+    );
+    assert_eq!(
+        views::items(&revision, &at("/ranked"), 0, 1).unwrap()[0].priority,
+        Some(-1)
+    );
+    assert_eq!(
+        views::queue(&revision, &at("/bare")).unwrap().oldest,
+        Some(Timestamp(9))
+    );
     let queues = views::queue_paths(&revision, "/deep", QueueSort::Path);
-    assert_eq!(queues, [at("/deep/x")], "neither items nor directories without items");
+    assert_eq!(
+        queues,
+        [at("/deep/x")],
+        "neither items nor directories without items"
+    );
 }
 
 #[test]
@@ -223,24 +328,58 @@ fn unsafe_declaration_refuses_actions() {
         unique_names,
         ..declaration("n", "/l", DeclaredKind::Mutex, r"[a-z]+-(?<sequence>\d+)")
     };
-    let lock = tree(&[("/l", 0, ""), ("/l/a-0000000001", 1, "me"), ("/l/b-0000000002", 2, "")]);
+    let lock = tree(&[
+        ("/l", 0, ""),
+        ("/l/a-0000000001", 1, "me"),
+        ("/l/b-0000000002", 2, ""),
+    ]);
     let try_release = |declaration: Declaration, name: &str| {
         let revision = declared_revision(lock.clone(), declarations([declaration]));
-        try_plan(&revision, &Action::Release(target(&revision, &format!("/l/{name}"))))
+        try_plan(
+            &revision,
+            &Action::Release(target(&revision, &format!("/l/{name}"))),
+        )
     };
-    let delete = Step::Delete { path: at("/l/a-0000000001"), version: 0 };
+    let delete = Step::Delete {
+        path: at("/l/a-0000000001"),
+        version: 0,
+    };
     let pinned = try_release(numbered(false), "a-0000000001").unwrap();
-    assert_eq!(pinned.steps, [Step::Pin { path: at("/l"), czxid: Zxid(1) }, delete.clone()]);
+    assert_eq!(
+        pinned.steps,
+        [
+            Step::Pin {
+                path: at("/l"),
+                czxid: Zxid(1)
+            },
+            delete.clone()
+        ]
+    );
     assert_eq!(pinned.identities[0].identity.as_deref(), Some("me"));
-    assert_eq!(try_release(numbered(true), "a-0000000001").unwrap().steps, [delete]);
-    assert_eq!(try_release(numbered(false), "b-0000000002"), Err(RefusalCode::NotHolder));
+    assert_eq!(
+        try_release(numbered(true), "a-0000000001").unwrap().steps,
+        [delete]
+    );
+    assert_eq!(
+        try_release(numbered(false), "b-0000000002"),
+        Err(RefusalCode::NotHolder)
+    );
     let nameless = declaration("n", "/l", DeclaredKind::Mutex, ".*");
     let shown = declared_revision(lock.clone(), declarations([nameless.clone()]));
-    let why = views::lock(&shown, &at("/l"), 1).unwrap().hands_off.unwrap();
+    let why = views::lock(&shown, &at("/l"), 1)
+        .unwrap()
+        .hands_off
+        .unwrap();
     assert!(why.contains("unique_names"), "{why}");
-    assert_eq!(try_release(nameless, "a-0000000001"), Err(RefusalCode::NotAllowed));
+    assert_eq!(
+        try_release(nameless, "a-0000000001"),
+        Err(RefusalCode::NotAllowed)
+    );
     let group = declaration("n", "/l", DeclaredKind::Group, r".*-(?<sequence>\d+)");
-    assert_eq!(try_release(group, "a-0000000001"), Err(RefusalCode::NotAllowed));
+    assert_eq!(
+        try_release(group, "a-0000000001"),
+        Err(RefusalCode::NotAllowed)
+    );
 
     let queue = tree(&[
         ("/l", 0, ""),
@@ -251,17 +390,30 @@ fn unsafe_declaration_refuses_actions() {
     let try_requeue = |members: &str, name: &str| {
         let declared = declaration("q", "/l", DeclaredKind::PriorityQueue, members);
         let revision = declared_revision(queue.clone(), declarations([declared]));
-        try_plan(&revision, &Action::Requeue(target(&revision, &format!("/l/{name}")).into()))
+        try_plan(
+            &revision,
+            &Action::Requeue(target(&revision, &format!("/l/{name}")).into()),
+        )
     };
     let members = r"p(?<priority>\d)-(?<sequence>\d+)(-x)?";
     let moved = try_requeue(members, "p7-0000000001").unwrap();
-    assert_eq!(moved.steps, [Step::Move { from: at("/l/p7-0000000001"), prefix: at("/l/p7-") }]);
+    assert_eq!(
+        moved.steps,
+        [Step::Move {
+            from: at("/l/p7-0000000001"),
+            prefix: at("/l/p7-")
+        }]
+    );
     assert_eq!(
         try_requeue(members, "p7-0000000002-x"),
         Err(RefusalCode::NotAllowed),
         "its number is not at the end"
     );
-    assert_eq!(try_requeue(members, "p7-3"), Err(RefusalCode::NotAllowed), "it has too few digits");
+    assert_eq!(
+        try_requeue(members, "p7-3"),
+        Err(RefusalCode::NotAllowed),
+        "it has too few digits"
+    );
 }
 
 #[test]
@@ -271,15 +423,29 @@ fn likely_lock_is_released_once_declared() {
     let before = views::lock(&recorded, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
     let action = Action::Release(Target::from(&before.holders[0]));
-    assert_eq!(plan(&recorded, "c", &action).unwrap_err().code, RefusalCode::NotAllowed);
-    let ours = declaration("ours", lock.as_str(), DeclaredKind::Mutex, r".*-(?<sequence>\d{10})");
+    assert_eq!(
+        plan(&recorded, "c", &action).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
+    let ours = declaration(
+        "ours",
+        lock.as_str(),
+        DeclaredKind::Mutex,
+        r".*-(?<sequence>\d{10})",
+    );
     let declared = recorded.with_declarations(declarations([ours]), recorded.at);
     let after = views::lock(&declared, &lock, 10).unwrap();
     assert_eq!(after.confidence, Confidence::Declared);
-    assert_eq!((&after.holders, &after.waiters), (&before.holders, &before.waiters));
+    assert_eq!(
+        (&after.holders, &after.waiters),
+        (&before.holders, &before.waiters)
+    );
     plan(&declared, "c", &action).unwrap();
     let again = declared.with_declarations(Arc::default(), declared.at);
-    assert_eq!(views::lock(&again, &lock, 10).unwrap().confidence, Confidence::Likely);
+    assert_eq!(
+        views::lock(&again, &lock, 10).unwrap().confidence,
+        Confidence::Likely
+    );
 }
 
 #[test]
@@ -287,13 +453,35 @@ fn trial_shows_matches_without_changes() {
     let recorded = fixture("kazoo-2.11-lock");
     let lock = views::lock_paths(&recorded, "", LockSort::Path).remove(0);
     let parent = lock.parent().unwrap();
-    let ours = declaration("ours", &format!("{parent}/*"), DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
-    let trial = views::trial(&recorded, DeclaredRecipe::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
-    assert_eq!((trial.paths, trial.recognised, trial.toml.as_str()), (1, 1, "as TOML"));
+    let ours = declaration(
+        "ours",
+        &format!("{parent}/*"),
+        DeclaredKind::Mutex,
+        r".*__(?<sequence>\d{10})",
+    );
+    let trial = views::trial(
+        &recorded,
+        DeclaredRecipe::new(ours).unwrap(),
+        "as TOML".to_owned(),
+    )
+    .unwrap();
+    assert_eq!(
+        (trial.paths, trial.recognised, trial.toml.as_str()),
+        (1, 1, "as TOML")
+    );
     let found = &trial.matches[0];
-    assert_eq!((&found.path, found.members, found.others, found.waiting), (&lock, 3, 0, 2));
-    assert_eq!(found.holders, views::lock(&recorded, &lock, 10).unwrap().holders);
-    assert_eq!(found.today.as_ref().unwrap().to_string(), "kazoo.Lock or kazoo.Election or kazoo.WriteLock");
+    assert_eq!(
+        (&found.path, found.members, found.others, found.waiting),
+        (&lock, 3, 0, 2)
+    );
+    assert_eq!(
+        found.holders,
+        views::lock(&recorded, &lock, 10).unwrap().holders
+    );
+    assert_eq!(
+        found.today.as_ref().unwrap().to_string(),
+        "kazoo.Lock or kazoo.Election or kazoo.WriteLock"
+    );
     let none = declaration("none", "/nowhere/*", DeclaredKind::Mutex, ".*");
     let trial = views::trial(&recorded, DeclaredRecipe::new(none).unwrap(), String::new()).unwrap();
     assert_eq!((trial.paths, trial.matches.len()), (0, 0));
@@ -301,38 +489,65 @@ fn trial_shows_matches_without_changes() {
 
 #[test]
 fn trial_warns_of_other_systems() {
-    let znodes = [("/kafka/brokers/ids/7", 1, "{}"), ("/kafka/locks/ids/a", 2, "")];
+    let znodes = [
+        ("/kafka/brokers/ids/7", 1, "{}"),
+        ("/kafka/locks/ids/a", 2, ""),
+    ];
     let brokers = || declaration("brokers", "/kafka/*/ids", DeclaredKind::Group, ".*");
     for declared in [Arc::default(), declarations([brokers()])] {
         let live = declared_revision(tree(&znodes), declared);
-        let trial = views::trial(&live, DeclaredRecipe::new(brokers()).unwrap(), String::new()).unwrap();
+        let trial = views::trial(
+            &live,
+            DeclaredRecipe::new(brokers()).unwrap(),
+            String::new(),
+        )
+        .unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
         let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
-        assert_eq!((ids.path.as_str(), ours.path.as_str()), ("/kafka/brokers/ids", "/kafka/locks/ids"));
-        assert!(ids.hands_off.as_ref().unwrap().contains("A Kafka broker"), "{ids:?}");
+        assert_eq!(
+            (ids.path.as_str(), ours.path.as_str()),
+            ("/kafka/brokers/ids", "/kafka/locks/ids")
+        );
+        assert!(
+            ids.hands_off.as_ref().unwrap().contains("A Kafka broker"),
+            "{ids:?}"
+        );
         assert_eq!(ours.hands_off, None);
     }
 }
 
 #[test]
 fn trial_ignores_hidden_znodes() {
-    let znodes =
-        [("/l", 0, ""), ("/l/open/a", 1, "ann"), ("/l/open/secret-b", 2, "bob"), ("/l/secret/a", 3, "eve")];
+    let znodes = [
+        ("/l", 0, ""),
+        ("/l/open/a", 1, "ann"),
+        ("/l/open/secret-b", 2, "bob"),
+        ("/l/secret/a", 3, "eve"),
+    ];
     let live = declared_revision(tree(&znodes), Arc::default());
     let group = DeclaredRecipe::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
-    let rules = NameRules { hidden: "secret", ..NameRules::default() };
+    let rules = NameRules {
+        hidden: "secret",
+        ..NameRules::default()
+    };
     let visible = Revision::restricted(&Arc::new(live), &rules, None);
     let trial = views::trial(&visible, group, String::new()).unwrap();
     assert_eq!((trial.paths, trial.recognised), (1, 1), "{trial:?}");
     let found = &trial.matches[0];
-    assert_eq!((found.path.as_str(), found.members, found.others), ("/l/open", 1, 0));
+    assert_eq!(
+        (found.path.as_str(), found.members, found.others),
+        ("/l/open", 1, 0)
+    );
     assert_eq!(found.holders.len(), 1, "{found:?}");
 }
 
 #[test]
 fn empty_lock_is_forgotten_with_its_declaration() {
     let mutex = declaration("m", "/l/*", DeclaredKind::Mutex, ".*");
-    let live = declared_revision(tree(&[("/l", 0, ""), ("/l/a", 0, "")]), declarations([mutex]));
+    let live = declared_revision(
+        tree(&[("/l", 0, ""), ("/l/a", 0, "")]),
+        declarations([mutex]),
+    );
     assert_eq!(views::lock_paths(&live, "", LockSort::Path), [at("/l/a")]);
     let without = live.with_declarations(Arc::default(), live.at);
     assert!(views::lock_paths(&without, "", LockSort::Path).is_empty());
@@ -346,13 +561,17 @@ fn built_in_recipes_include_recorded_ones() {
         let locks = all_locks(&revision)
             .into_iter()
             .map(|lock| (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence));
-        let queues = all_queues(&revision)
-            .into_iter()
-            .map(|queue| (queue.recipe, RecipeKind::Queue(queue.kind), queue.confidence));
+        let queues = all_queues(&revision).into_iter().map(|queue| {
+            (
+                queue.recipe,
+                RecipeKind::Queue(queue.kind),
+                queue.confidence,
+            )
+        });
         for (recipe, kind, confidence) in locks.chain(queues) {
-            let is_known = known
-                .iter()
-                .any(|known| known.recipe == recipe && known.kind == kind && known.confidence <= confidence);
+            let is_known = known.iter().any(|known| {
+                known.recipe == recipe && known.kind == kind && known.confidence <= confidence
+            });
             assert!(is_known, "{file}: {recipe} ({kind:?}, {confidence:?})");
         }
     }
@@ -365,16 +584,31 @@ fn any_declarations() -> impl Strategy<Value = Arc<Declarations>> {
         declaration("idle", "/*", DeclaredKind::Mutex, "[a-z]{1,3}"),
         Declaration {
             capacity: Some(2),
-            ..declaration("semaphore", "/**/locks", DeclaredKind::Semaphore, r".*(?<sequence>\d{10})")
+            ..declaration(
+                "semaphore",
+                "/**/locks",
+                DeclaredKind::Semaphore,
+                r".*(?<sequence>\d{10})",
+            )
         },
         Declaration {
             readers: Some("r".into()),
-            ..declaration("rw", "/**/s*", DeclaredKind::ReadWrite, r".*(?<sequence>\d{3})")
+            ..declaration(
+                "rw",
+                "/**/s*",
+                DeclaredKind::ReadWrite,
+                r".*(?<sequence>\d{3})",
+            )
         },
         declaration("election", "/a/**", DeclaredKind::Election, "n.*"),
         declaration("group", "/**/leases", DeclaredKind::Group, ".*"),
         declaration("queue", "/**/entries", DeclaredKind::Queue, "[a-z].*"),
-        declaration("ranked", "/**", DeclaredKind::PriorityQueue, r".*(?<priority>\d)(?<sequence>\d)"),
+        declaration(
+            "ranked",
+            "/**",
+            DeclaredKind::PriorityQueue,
+            r".*(?<priority>\d)(?<sequence>\d)",
+        ),
     ];
     proptest::sample::subsequence(all.to_vec(), 0..=all.len()).prop_map(declarations)
 }

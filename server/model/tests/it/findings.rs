@@ -7,8 +7,8 @@ use zooscope_protocol::{Action, ClientInfo, FindingSubject, Severity, Target, Ti
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
-    after_seconds, assert_contains, at, client_report, expect_finding, find, findings, framed, lock_at,
-    with_tree,
+    after_seconds, assert_contains, at, client_report, expect_finding, find, findings, framed,
+    lock_at, with_tree,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -29,14 +29,19 @@ fn recorded_trees_have_no_false_findings() {
             .filter(|finding| finding.severity > Severity::Info && finding.code != "waiting_long")
             .map(|finding| finding.code)
             .collect();
-        let expected: Vec<&str> =
-            expected.iter().filter(|(name, _)| *name == file).map(|(_, code)| *code).collect();
+        let expected: Vec<&str> = expected
+            .iter()
+            .filter(|(name, _)| *name == file)
+            .map(|(_, code)| *code)
+            .collect();
         assert_eq!(codes, expected, "{file}: {:?}", findings(&revision));
     }
 }
 
 fn tick_after(revision: &Revision, seconds: i64) -> Revision {
-    revision.tick(Timestamp(revision.at.0 + seconds * 1_000)).unwrap()
+    revision
+        .tick(Timestamp(revision.at.0 + seconds * 1_000))
+        .unwrap()
 }
 
 /// Adds contenders to a kazoo lock and removes them.
@@ -51,7 +56,9 @@ fn add_past_contenders(zk: &mut TestTree, lock: &str, times: u32) {
 /// The revision one second later, or the same one if its findings do not depend on the time.
 fn one_second_later(revision: Revision) -> Revision {
     views::findings(&revision, None, 0);
-    revision.tick(Timestamp(revision.at.0 + 1_000)).unwrap_or(revision)
+    revision
+        .tick(Timestamp(revision.at.0 + 1_000))
+        .unwrap_or(revision)
 }
 
 #[test]
@@ -60,7 +67,9 @@ fn long_held_lock_is_reported_by_thresholds() {
     zk.kazoo("/l", &[1]);
     let alone = zk.revision();
     assert_eq!(
-        alone.tick(Timestamp(alone.at.0 + 900_000)).map(|later| findings(&later)),
+        alone
+            .tick(Timestamp(alone.at.0 + 900_000))
+            .map(|later| findings(&later)),
         None,
         "nobody waits"
     );
@@ -77,7 +86,10 @@ fn long_held_lock_is_reported_by_thresholds() {
     assert_eq!(severity(605), Some(Severity::Critical));
     let sentences =
         [100, 101].map(|seconds| expect_finding(&tick_after(&now, seconds), "held_long").sentence);
-    assert_eq!(sentences[0], sentences[1], "the sentence does not change every second");
+    assert_eq!(
+        sentences[0], sentences[1],
+        "the sentence does not change every second"
+    );
     // The console did not see it acquire.
     assert_contains(&sentences[0], "in its queue since");
 }
@@ -94,27 +106,42 @@ fn long_wait_is_reported_except_in_elections() {
     assert_eq!(find(&tick_after(&now, 5), "waiting_long"), None);
     let later = tick_after(&now, 40);
     let finding = expect_finding(&later, "waiting_long");
-    assert_eq!((finding.severity, &finding.about), (Severity::Warn, &FindingSubject::Lock(at("/l"))));
+    assert_eq!(
+        (finding.severity, &finding.about),
+        (Severity::Warn, &FindingSubject::Lock(at("/l")))
+    );
     assert!(finding.sentence.contains("0x0000000000000002"));
-    assert_eq!(views::lock(&later, &at("/l"), 1).unwrap().findings, [finding]);
+    assert_eq!(
+        views::lock(&later, &at("/l"), 1).unwrap().findings,
+        [finding]
+    );
 }
 
 #[test]
 fn leaked_kazoo_contender_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/two", &[1, 1]);
-    assert_eq!(expect_finding(&zk.revision(), "self_wait").severity, Severity::Warn);
+    assert_eq!(
+        expect_finding(&zk.revision(), "self_wait").severity,
+        Severity::Warn
+    );
     assert_eq!(find(&zk.revision(), "leaked_contender"), None);
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
     zk.ephemeral(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
-    assert_eq!(expect_finding(&zk.revision(), "leaked_contender").severity, Severity::Critical);
+    assert_eq!(
+        expect_finding(&zk.revision(), "leaked_contender").severity,
+        Severity::Critical
+    );
     assert_eq!(find(&zk.revision(), "self_wait"), None);
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
     zk.ephemeral(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
     zk.ephemeral(&format!("/wait/{}__lock__0000000002", hex(5)), 2);
-    assert_eq!(expect_finding(&zk.revision(), "leaked_contender").severity, Severity::Warn);
+    assert_eq!(
+        expect_finding(&zk.revision(), "leaked_contender").severity,
+        Severity::Warn
+    );
     zk.delete(&format!("/wait/{}__lock__0000000002", hex(5)));
     zk.ephemeral(&format!("/wait/{}__lock__0000000003", hex(6)), 2);
     assert_eq!(findings(&zk.revision()), [], "two threads wait");
@@ -125,7 +152,10 @@ fn long_leadership_is_not_critical() {
     let mut zk = TestTree::default();
     for number in 0..2 {
         zk.ephemeral(
-            &format!("/accumulo/i/managers/lock/zlock#{}#{number:010}", guid(number)),
+            &format!(
+                "/accumulo/i/managers/lock/zlock#{}#{number:010}",
+                guid(number)
+            ),
             i64::from(number) + 1,
         );
     }
@@ -134,25 +164,44 @@ fn long_leadership_is_not_critical() {
         let mut zk = TestTree::default();
         contend(&mut zk, "/l", &[1, 2]);
         let found = findings(&tick_after(&zk.revision(), 700));
-        assert_eq!(found.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
-        assert!(
-            found.iter().all(|finding| finding.sentence.ends_with("This is normal for a leader election."))
+        assert_eq!(
+            found
+                .iter()
+                .map(|finding| finding.severity)
+                .collect::<Vec<_>>(),
+            [Severity::Warn; 2]
         );
+        assert!(found.iter().all(|finding| {
+            finding
+                .sentence
+                .ends_with("This is normal for a leader election.")
+        }));
     }
     // The name shows that it is a lock.
     for path in ["/app/locks/billing", "/app/billing-lock"] {
         let mut zk = TestTree::default();
         zk.kazoo(path, &[1, 2]);
         let found = findings(&tick_after(&zk.revision(), 700));
-        assert_eq!(found.iter().map(|finding| finding.severity).max(), Some(Severity::Critical));
-        assert!(found.iter().all(|finding| !finding.sentence.contains("election")), "{found:?}");
+        assert_eq!(
+            found.iter().map(|finding| finding.severity).max(),
+            Some(Severity::Critical)
+        );
+        assert!(
+            found
+                .iter()
+                .all(|finding| !finding.sentence.contains("election")),
+            "{found:?}"
+        );
     }
     // A lock changes hands often. Contenders that left long ago show nothing.
     let mut zk = TestTree::default();
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);
     let after = |seconds: i64| expect_finding(&tick_after(&zk.revision(), seconds), "held_long");
-    assert_eq!((after(700).severity, after(40_000).severity), (Severity::Critical, Severity::Warn));
+    assert_eq!(
+        (after(700).severity, after(40_000).severity),
+        (Severity::Critical, Severity::Warn)
+    );
     assert!(after(700).sentence.ends_with("Other clients are waiting."));
 }
 
@@ -162,7 +211,11 @@ fn disconnected_holder_is_reported_with_its_end() {
     zk.kazoo("/l", &[1, 2]);
     let now = zk.revision();
     let finding_with = |connected| {
-        let client = ClientInfo { connected, expires: Some(Timestamp(0)), ..ClientInfo::default() };
+        let client = ClientInfo {
+            connected,
+            expires: Some(Timestamp(0)),
+            ..ClientInfo::default()
+        };
         find(
             &now.with_session_report(Arc::new(client_report(now.at, 1, client)), now.at),
             "holder_disconnected",
@@ -190,20 +243,44 @@ fn old_persistent_lease_is_possibly_abandoned() {
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
     let finding = expect_finding(&later, "possibly_abandoned");
     let lease = lock_at(&later, "/s").holders.remove(0);
-    assert_eq!((finding.severity, &finding.members), (Severity::Info, &vec![lease.path.clone()]));
-    assert!(
-        finding.sentence.starts_with(&format!("m0 has held a persistent lease since {:#}", lease.created))
+    assert_eq!(
+        (finding.severity, &finding.members),
+        (Severity::Info, &vec![lease.path.clone()])
     );
+    assert!(finding.sentence.starts_with(&format!(
+        "m0 has held a persistent lease since {:#}",
+        lease.created
+    )));
 
     zk.advance(600);
     zk.kazoo("/s-__lock__", &[7]);
-    let abandoned: Vec<_> =
-        findings(&zk.revision()).into_iter().filter(|finding| finding.code == "possibly_abandoned").collect();
-    assert_eq!(abandoned.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
+    let abandoned: Vec<_> = findings(&zk.revision())
+        .into_iter()
+        .filter(|finding| finding.code == "possibly_abandoned")
+        .collect();
+    assert_eq!(
+        abandoned
+            .iter()
+            .map(|finding| finding.severity)
+            .collect::<Vec<_>>(),
+        [Severity::Warn; 2]
+    );
     let target = Target::from(&lease);
     let plan = plan(&zk.revision(), "c", &Action::Release(target)).unwrap();
-    assert!(plan.effects.iter().any(|effect| effect.code == "next_holder"), "{:?}", plan.effects);
-    assert!(plan.warnings.iter().any(|warning| warning.code == "persistent_holder"), "{:?}", plan.warnings);
+    assert!(
+        plan.effects
+            .iter()
+            .any(|effect| effect.code == "next_holder"),
+        "{:?}",
+        plan.effects
+    );
+    assert!(
+        plan.warnings
+            .iter()
+            .any(|warning| warning.code == "persistent_holder"),
+        "{:?}",
+        plan.warnings
+    );
     assert_eq!(plan.confirm.expected, "s");
 }
 
@@ -218,7 +295,11 @@ fn left_over_directories_are_counted_in_one_finding() {
         zk.delete(&name);
     }
     zk.kazoo("/locks/100", &[1, 2]);
-    assert_eq!(find(&zk.revision(), "left_over_directories"), None, "they are too new");
+    assert_eq!(
+        find(&zk.revision(), "left_over_directories"),
+        None,
+        "they are too new"
+    );
     zk.advance(2 * 86_400);
     let now = zk.revision();
     let finding = expect_finding(&now, "left_over_directories");
@@ -259,7 +340,11 @@ fn stalled_queue_has_no_consumer() {
     let mut moving = after_seconds(zk.revision(), 290);
     zk.delete("/q/queue-0000000000");
     moving = with_tree(&moving, zk.tree.clone());
-    assert_eq!(find(&after_seconds(moving, 60), "no_consumer"), None, "an item left a minute ago");
+    assert_eq!(
+        find(&after_seconds(moving, 60), "no_consumer"),
+        None,
+        "an item left a minute ago"
+    );
 }
 
 #[test]
@@ -267,13 +352,19 @@ fn first_item_that_stays_is_stuck() {
     let mut zk = TestTree::default();
     (0..3).for_each(|number| put(&mut zk, number));
     let mut now = after_seconds(zk.revision(), 200);
-    assert_eq!(find(&after_seconds(now, 200), "stuck_head"), None, "the other items stay too");
+    assert_eq!(
+        find(&after_seconds(now, 200), "stuck_head"),
+        None,
+        "the other items stay too"
+    );
     now = after_seconds(zk.revision(), 200);
     zk.delete("/q/queue-0000000001");
     now = with_tree(&now, zk.tree.clone());
     let now = after_seconds(now, 110);
     assert!(
-        expect_finding(&now, "stuck_head").sentence.starts_with("queue-0000000000 has been the first item")
+        expect_finding(&now, "stuck_head")
+            .sentence
+            .starts_with("queue-0000000000 has been the first item")
     );
 }
 
@@ -288,18 +379,33 @@ fn taken_first_item_is_not_stuck() {
     assert_eq!(find(&now, "stuck_head"), None);
     zk.delete("/q/taken/entry-100-0000000000");
     let now = with_tree(&now, zk.tree.clone());
-    assert!(find(&now, "stuck_head").is_some(), "its consumer is gone, and it is still the first");
+    assert!(
+        find(&now, "stuck_head").is_some(),
+        "its consumer is gone, and it is still the first"
+    );
 }
 
 #[test]
 fn stalled_clickhouse_queue_has_advice() {
     let mut zk = TestTree::default();
-    zk.create("/clickhouse/task_queue/ddl/query-0000000000", 0, b"version: 1\nquery: x");
+    zk.create(
+        "/clickhouse/task_queue/ddl/query-0000000000",
+        0,
+        b"version: 1\nquery: x",
+    );
     zk.dir("/clickhouse/task_queue/ddl/query-0000000000/finished/host1");
-    assert_eq!(findings(&after_seconds(zk.revision(), 400)), [], "the query is finished");
+    assert_eq!(
+        findings(&after_seconds(zk.revision(), 400)),
+        [],
+        "the query is finished"
+    );
     let mut zk = TestTree::default();
     for number in 0..3 {
-        zk.create(&format!("/t/replicas/r/queue/queue-{number:010}"), 0, b"format version: 4\nmerge");
+        zk.create(
+            &format!("/t/replicas/r/queue/queue-{number:010}"),
+            0,
+            b"format version: 4\nmerge",
+        );
     }
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/t/replicas/r/queue/queue-0000000001");
@@ -328,15 +434,25 @@ fn orphaned_mark_is_reported_when_it_stays() {
     let deleted = with_tree(&now, zk.tree.clone());
     assert_eq!(find(&after_seconds(now, 9), "taken_orphan"), None);
     assert_eq!(
-        (find(&deleted, "taken_orphan"), find(&after_seconds(deleted, 4), "taken_orphan")),
+        (
+            find(&deleted, "taken_orphan"),
+            find(&after_seconds(deleted, 4), "taken_orphan")
+        ),
         (None, None)
     );
     let later = after_seconds(zk.revision(), 5);
-    assert_eq!(expect_finding(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
+    assert_eq!(
+        expect_finding(&later, "taken_orphan").members,
+        [at("/q-locks/queue-0000000000")]
+    );
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let claimed_again = with_tree(&later, zk.tree.clone());
-    assert_eq!(find(&claimed_again, "taken_orphan"), None, "it is a new claim");
+    assert_eq!(
+        find(&claimed_again, "taken_orphan"),
+        None,
+        "it is a new claim"
+    );
     // An empty directory with such a name may be an unrelated mutex.
     zk.delete("/q-locks/queue-0000000000");
     let queue = views::queue(&zk.revision(), &at("/q")).unwrap();
@@ -347,8 +463,15 @@ fn orphaned_mark_is_reported_when_it_stays() {
 fn persistent_hive_lock_is_not_reported() {
     let mut zk = TestTree::default();
     let data = b"hive_1:1795473142000:IMPLICIT:select 1:10.0.0.5";
-    zk.create("/hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000", 0, data);
-    assert_eq!(lock_at(&zk.revision(), "/hive_zookeeper_namespace/db/t").held_by, 1);
+    zk.create(
+        "/hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000",
+        0,
+        data,
+    );
+    assert_eq!(
+        lock_at(&zk.revision(), "/hive_zookeeper_namespace/db/t").held_by,
+        1
+    );
     assert_eq!(findings(&zk.revision()), []);
 }
 
@@ -359,15 +482,31 @@ fn item_of_disconnected_consumer_is_reported() {
     zk.ephemeral("/q/taken/entry-100-0000000000", 7);
     let now = zk.revision();
     let finding_with = |connected, last: &str, seconds: i64| {
-        let client = ClientInfo { connected, last_operation: Some(last.to_owned()), ..ClientInfo::default() };
+        let client = ClientInfo {
+            connected,
+            last_operation: Some(last.to_owned()),
+            ..ClientInfo::default()
+        };
         let time = Timestamp(now.at.0 + seconds * 1_000);
         findings(&now.with_session_report(Arc::new(client_report(time, 7, client)), time)).pop()
     };
     assert_eq!(finding_with(Some(true), "PING", 10), None);
-    assert!(finding_with(Some(true), "PING", 400).unwrap().sentence.contains("nothing but pings"));
+    assert!(
+        finding_with(Some(true), "PING", 400)
+            .unwrap()
+            .sentence
+            .contains("nothing but pings")
+    );
     let disconnected = [10, 400].map(|seconds| finding_with(Some(false), "PING", seconds).unwrap());
-    assert!(disconnected.iter().all(|finding| finding.sentence.contains("no connection")));
-    assert_eq!(disconnected.map(|finding| finding.code), ["taken_idle", "taken_long"]);
+    assert!(
+        disconnected
+            .iter()
+            .all(|finding| finding.sentence.contains("no connection"))
+    );
+    assert_eq!(
+        disconnected.map(|finding| finding.code),
+        ["taken_idle", "taken_long"]
+    );
 }
 
 #[test]
@@ -378,9 +517,17 @@ fn growing_item_name_is_reported() {
     zk.create("/q/queue-00000000010000000002", 0, &framed(b"job"));
     let finding = expect_finding(&zk.revision(), "growing_name");
     assert!(finding.sentence.contains("CURATOR-56"));
-    assert_eq!(find(&zk.revision(), "foreign_child"), None, "it is reported once");
+    assert_eq!(
+        find(&zk.revision(), "foreign_child"),
+        None,
+        "it is reported once"
+    );
     zk.delete("/q/queue-0000000000");
-    assert_eq!(expect_finding(&zk.revision(), "growing_name"), finding, "even if no other item is left");
+    assert_eq!(
+        expect_finding(&zk.revision(), "growing_name"),
+        finding,
+        "even if no other item is left"
+    );
     assert_eq!(views::queue(&zk.revision(), &at("/q")).unwrap().depth, 0);
 }
 
@@ -388,12 +535,26 @@ fn growing_item_name_is_reported() {
 fn semaphore_with_stalled_lease_is_wedged() {
     let recorded = Fixture::load("curator-5.7-semaphore-wedged");
     let now = after_seconds(recorded.revision, 115);
-    assert_eq!(find(&now, "wedged_semaphore"), None, "it may still be granted");
+    assert_eq!(
+        find(&now, "wedged_semaphore"),
+        None,
+        "it may still be granted"
+    );
     let now = after_seconds(now, 10);
-    assert_eq!(expect_finding(&now, "wedged_semaphore").severity, Severity::Critical);
-    for file in ["curator-5.7-semaphore", "curator-5.7-semaphore-mutex", "curator-5.7-semaphore-sharedcount"]
-    {
-        assert_eq!(find(&after_seconds(fixture(file), 130), "wedged_semaphore"), None, "{file}");
+    assert_eq!(
+        expect_finding(&now, "wedged_semaphore").severity,
+        Severity::Critical
+    );
+    for file in [
+        "curator-5.7-semaphore",
+        "curator-5.7-semaphore-mutex",
+        "curator-5.7-semaphore-sharedcount",
+    ] {
+        assert_eq!(
+            find(&after_seconds(fixture(file), 130), "wedged_semaphore"),
+            None,
+            "{file}"
+        );
     }
 }
 
@@ -411,7 +572,11 @@ fn working_semaphore_is_not_wedged() {
     let returned = with_tree(&now, zk.tree.clone());
     zk.delete(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)));
     let granted = with_tree(&returned, zk.tree.clone());
-    assert!(granted.tick(Timestamp(granted.at.0 + 200_000)).is_none_or(|later| findings(&later).is_empty()));
+    assert!(
+        granted
+            .tick(Timestamp(granted.at.0 + 200_000))
+            .is_none_or(|later| findings(&later).is_empty())
+    );
 }
 
 #[test]
@@ -420,9 +585,15 @@ fn counts_include_findings_of_all_codes() {
     zk.kazoo("/a", &[1, 1]);
     zk.kazoo("/b", &[2, 2]);
     let list = views::findings(&zk.revision(), Some("none"), 9);
-    assert_eq!((list.total, list.rows.len(), list.counts[0].count), (0, 0, 2));
+    assert_eq!(
+        (list.total, list.rows.len(), list.counts[0].count),
+        (0, 0, 2)
+    );
     let overview = views::overview(&zk.revision());
-    assert_eq!((overview.findings.len(), overview.finding_counts), (2, list.counts));
+    assert_eq!(
+        (overview.findings.len(), overview.finding_counts),
+        (2, list.counts)
+    );
 }
 
 #[test]
@@ -436,28 +607,52 @@ fn sequence_end_is_reported_for_lock_or_queue() {
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);
     }
-    let subjects: Vec<FindingSubject> =
-        findings(&zk.revision()).into_iter().map(|finding| finding.about).collect();
-    assert_eq!(subjects, [FindingSubject::Lock(at("/l")), FindingSubject::Directory(at("/plain"))]);
+    let subjects: Vec<FindingSubject> = findings(&zk.revision())
+        .into_iter()
+        .map(|finding| finding.about)
+        .collect();
+    assert_eq!(
+        subjects,
+        [
+            FindingSubject::Lock(at("/l")),
+            FindingSubject::Directory(at("/plain"))
+        ]
+    );
 }
 
 #[test]
 fn growing_queue_is_reported_with_time_until_full() {
     let mut zk = TestTree::default();
-    let put = |zk: &mut TestTree, number: u32| zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
+    let put = |zk: &mut TestTree, number: u32| {
+        zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job")
+    };
     (0..33_000).for_each(|number| put(&mut zk, number));
     let mut now = zk.revision();
     now = after_seconds(now, 2);
     assert!(
-        !expect_finding(&now, "list_size").sentence.contains("At the current rate"),
+        !expect_finding(&now, "list_size")
+            .sentence
+            .contains("At the current rate"),
         "the queue does not grow"
     );
     for second in 0..3 {
         (0..20).for_each(|more| put(&mut zk, 33_000 + second * 20 + more));
         let time = Timestamp(now.at.0 + 1_000);
-        now = now.next(zk.tree.clone(), now.info.clone(), time).tick(time).unwrap();
+        now = now
+            .next(zk.tree.clone(), now.info.clone(), time)
+            .tick(time)
+            .unwrap();
     }
     let finding = expect_finding(&now, "list_size");
-    assert_eq!((finding.severity, finding.about), (Severity::Warn, FindingSubject::Queue(at("/q"))));
-    assert!(finding.sentence.ends_with("the limit is reached within an hour."), "{}", finding.sentence);
+    assert_eq!(
+        (finding.severity, finding.about),
+        (Severity::Warn, FindingSubject::Queue(at("/q")))
+    );
+    assert!(
+        finding
+            .sentence
+            .ends_with("the limit is reached within an hour."),
+        "{}",
+        finding.sentence
+    );
 }

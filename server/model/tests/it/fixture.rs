@@ -23,14 +23,27 @@ pub(crate) struct Fixture {
 impl Fixture {
     /// The names of all recordings.
     pub(crate) fn files() -> Vec<String> {
-        let files = folders().into_iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
-        files.map(|file| file.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned()).collect()
+        let files = folders()
+            .into_iter()
+            .flat_map(|folder| std::fs::read_dir(folder).unwrap());
+        files
+            .map(|file| {
+                file.unwrap()
+                    .path()
+                    .file_stem()
+                    .unwrap()
+                    .to_str()
+                    .unwrap()
+                    .to_owned()
+            })
+            .collect()
     }
 
     pub(crate) fn load(name: &str) -> Self {
         // Shown if the test fails.
         println!("fixture {name}");
-        let read = |folder: &PathBuf| std::fs::read_to_string(folder.join(format!("{name}.json"))).ok();
+        let read =
+            |folder: &PathBuf| std::fs::read_to_string(folder.join(format!("{name}.json"))).ok();
         let text = folders().iter().find_map(read).unwrap();
         let recording: Value = serde_json::from_str(&text).unwrap();
         let mut tree = Tree::default();
@@ -38,7 +51,10 @@ impl Fixture {
             tree.put_with_ancestors(&at(node["path"].as_str().unwrap()), record(node));
         }
         let revision = live_revision(tree, Timestamp(recording["captured_ms"].as_i64().unwrap()));
-        Self { revision, expected: recording["expect"].clone() }
+        Self {
+            revision,
+            expected: recording["expect"].clone(),
+        }
     }
 
     /// Checks that exactly these paths are expected, in any order.
@@ -50,7 +66,12 @@ impl Fixture {
     }
 
     pub(crate) fn texts(&self, key: &str) -> Vec<&str> {
-        self.expected[key].as_array().unwrap().iter().map(|text| text.as_str().unwrap()).collect()
+        self.expected[key]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|text| text.as_str().unwrap())
+            .collect()
     }
 }
 
@@ -59,14 +80,19 @@ pub(crate) fn fixture(name: &str) -> Revision {
 }
 
 fn folders() -> [PathBuf; 2] {
-    ["trees", "not-locks"]
-        .map(|name| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name))
+    ["trees", "not-locks"].map(|name| {
+        PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/fixtures")
+            .join(name)
+    })
 }
 
 fn record(node: &Value) -> Record {
     let data = match (&node["data_utf8"], &node["data_base64"]) {
         (Value::String(text), _) => text.clone().into_bytes(),
-        (_, Value::String(text)) => base64::engine::general_purpose::STANDARD.decode(text).unwrap(),
+        (_, Value::String(text)) => base64::engine::general_purpose::STANDARD
+            .decode(text)
+            .unwrap(),
         _ => Vec::new(),
     };
     let hex = |key: &str| {
@@ -88,5 +114,9 @@ fn record(node: &Value) -> Record {
         num_children: number("numChildren"),
         pzxid: Zxid(hex("pzxid")),
     };
-    Record { stat, data: Arc::from(data), readable: true }
+    Record {
+        stat,
+        data: Arc::from(data),
+        readable: true,
+    }
 }

@@ -7,13 +7,19 @@ use crate::layout_tree::LayoutTree;
 use crate::support::{assert_contains, lock_at};
 
 fn foreign(tree: &LayoutTree) -> Finding {
-    views::findings(&tree.0, Some("foreign_child"), 9).rows.remove(0)
+    views::findings(&tree.0, Some("foreign_child"), 9)
+        .rows
+        .remove(0)
 }
 
 /// Plans to release the first holder.
 fn release(tree: &LayoutTree) -> Result<Plan, Refusal> {
     let lock = lock_at(&tree.0, "/l");
-    plan(&tree.0, "demo", &Action::Release(Target::from(&lock.holders[0])))
+    plan(
+        &tree.0,
+        "demo",
+        &Action::Release(Target::from(&lock.holders[0])),
+    )
 }
 
 #[test]
@@ -55,7 +61,10 @@ fn curator_lock_with_foreign_first_child_is_refused() {
         let planned = release(&tree);
         assert_eq!(planned.is_ok(), severity == Severity::Info, "{first}");
         if let Err(Refusal { detail, .. }) = planned {
-            assert!(detail.starts_with(&format!("`{first}` is in this lock's directory")), "{detail}");
+            assert!(
+                detail.starts_with(&format!("`{first}` is in this lock's directory")),
+                "{detail}"
+            );
         }
     }
 }
@@ -63,26 +72,75 @@ fn curator_lock_with_foreign_first_child_is_refused() {
 #[test]
 fn lock_with_foreign_first_contender_is_refused() {
     let kazoo = |number: u32| {
-        LayoutTree::parse(&format!("/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"))
+        LayoutTree::parse(&format!(
+            "/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"
+        ))
     };
     assert!(release(&kazoo(2)).is_ok());
     assert!(release(&kazoo(0)).is_err());
-    let go = LayoutTree::parse("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
-    assert!(release(&go).unwrap_err().detail.contains("`note`"), "go-zookeeper cannot acquire beside it");
+    let go =
+        LayoutTree::parse("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
+    assert!(
+        release(&go).unwrap_err().detail.contains("`note`"),
+        "go-zookeeper cannot acquire beside it"
+    );
 }
 
 #[test]
 fn foreign_child_explains_known_library_behaviour() {
-    let (native, java) = ("/l/x-0000000000000001-0000000005 @1", "/l/x-1-0000000005 @1 = \u{12}4");
+    let (native, java) = (
+        "/l/x-0000000000000001-0000000005 @1",
+        "/l/x-1-0000000005 @1 = \u{12}4",
+    );
     for (holder, child, severity, text) in [
-        (native, "config", Severity::Info, "It sorts after the contenders"),
-        (native, "a-0000000001", Severity::Critical, "zoo_lock takes it for the holder"),
-        (native, "a-!", Severity::Critical, "zoo_lock takes it for the holder"),
-        (native, "zz-00", Severity::Critical, "zoo_lock takes it for the holder"),
-        (java, "config", Severity::Info, "It sorts after the contenders"),
-        (java, "zz-3", Severity::Critical, "WriteLock takes it for the holder"),
-        ("/l/{A}__lock__0000000000 @1", "config", Severity::Info, "kazoo ignores such children."),
-        ("/l/lock-{A}-0000000000 @1", "config", Severity::Info, "is not known how this library treats it."),
+        (
+            native,
+            "config",
+            Severity::Info,
+            "It sorts after the contenders",
+        ),
+        (
+            native,
+            "a-0000000001",
+            Severity::Critical,
+            "zoo_lock takes it for the holder",
+        ),
+        (
+            native,
+            "a-!",
+            Severity::Critical,
+            "zoo_lock takes it for the holder",
+        ),
+        (
+            native,
+            "zz-00",
+            Severity::Critical,
+            "zoo_lock takes it for the holder",
+        ),
+        (
+            java,
+            "config",
+            Severity::Info,
+            "It sorts after the contenders",
+        ),
+        (
+            java,
+            "zz-3",
+            Severity::Critical,
+            "WriteLock takes it for the holder",
+        ),
+        (
+            "/l/{A}__lock__0000000000 @1",
+            "config",
+            Severity::Info,
+            "kazoo ignores such children.",
+        ),
+        (
+            "/l/lock-{A}-0000000000 @1",
+            "config",
+            Severity::Info,
+            "is not known how this library treats it.",
+        ),
     ] {
         let finding = foreign(&LayoutTree::parse(&format!("{holder}\n/l/{child}")));
         assert_eq!(finding.severity, severity, "{child} beside {holder}");

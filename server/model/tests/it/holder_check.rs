@@ -10,8 +10,8 @@ use zooscope_protocol::{Action, RefusalCode, SessionId, Timestamp, ZnodePath};
 
 use crate::remedies::{evict, release, remedy};
 use crate::support::{
-    Watches, at, codes, declaration, declarations, expect_finding, find, findings, incomplete, target,
-    watches, with_report, with_reports, with_same_reports,
+    Watches, at, codes, declaration, declarations, expect_finding, find, findings, incomplete,
+    target, watches, with_report, with_reports, with_same_reports,
 };
 use crate::test_tree::TestTree;
 
@@ -19,13 +19,18 @@ use crate::test_tree::TestTree;
 fn contenders() -> (Revision, [String; 3]) {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
-    (zk.revision(), [0, 1, 2].map(|index| zk.nth_child("/l", index)))
+    (
+        zk.revision(),
+        [0, 1, 2].map(|index| zk.nth_child("/l", index)),
+    )
 }
 
 /// Plans a release. Returns the code of the refusal, or the codes of the warnings about the holder.
 fn outcome(now: &Revision, holder: &str) -> Result<Vec<String>, RefusalCode> {
     let plan = release(now, holder).map_err(|refusal| refusal.code)?;
-    let warnings = codes(&plan.warnings).into_iter().filter(|code| code.starts_with("holder_"));
+    let warnings = codes(&plan.warnings)
+        .into_iter()
+        .filter(|code| code.starts_with("holder_"));
     Ok(warnings.map(str::to_owned).collect())
 }
 
@@ -36,14 +41,25 @@ fn release_is_refused_when_holder_waits() {
     let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
     let now = with_same_reports(&now, "/l", newest_first);
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
-    assert_eq!(remedy(&now, &at("/l"), RemedyKind::Release).code, Some(RefusalCode::HolderWaits));
+    assert_eq!(
+        remedy(&now, &at("/l"), RemedyKind::Release).code,
+        Some(RefusalCode::HolderWaits)
+    );
     assert_eq!(evict(&now, 1).unwrap_err().code, RefusalCode::HolderWaits);
     assert_eq!(expect_finding(&now, "holder_waits").members, [at(&first)]);
     assert_eq!(findings(&now).len(), 1, "missing watches are not reported");
 
-    let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
+    let ours = declaration(
+        "ours",
+        "/l",
+        DeclaredKind::Mutex,
+        r".*__(?<sequence>\d{10})",
+    );
     let declared = now.with_declarations(declarations([ours]), now.at);
-    assert_eq!(outcome(&declared, &first), Ok(vec!["holder_waits".to_owned()]));
+    assert_eq!(
+        outcome(&declared, &first),
+        Ok(vec!["holder_waits".to_owned()])
+    );
     assert_eq!(find(&declared, "holder_waits"), None);
 }
 
@@ -52,7 +68,10 @@ fn leftover_watch_of_holder_is_not_a_wait() {
     let (now, [first, second, _]) = contenders();
     // Another thread of the holder's client waited for the second contender and timed out.
     let watched: Watches<'_> = &[(&first, &[2]), (&second, &[3, 1])];
-    assert_eq!(outcome(&with_same_reports(&now, "/l", watched), &first), Ok(vec![]));
+    assert_eq!(
+        outcome(&with_same_reports(&now, "/l", watched), &first),
+        Ok(vec![])
+    );
 }
 
 #[test]
@@ -61,7 +80,10 @@ fn session_with_several_contenders_is_not_compared() {
     zk.kazoo("/l", &[1, 2, 1]);
     let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
     let watched: Watches<'_> = &[(&second, &[1])];
-    assert_eq!(outcome(&with_same_reports(&zk.revision(), "/l", watched), &first), Ok(vec![]));
+    assert_eq!(
+        outcome(&with_same_reports(&zk.revision(), "/l", watched), &first),
+        Ok(vec![])
+    );
 }
 
 #[test]
@@ -69,18 +91,30 @@ fn one_report_does_not_refuse_release() {
     let (now, [first, second, third]) = contenders();
     let in_order: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
     let reversed: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
-    assert_eq!(outcome(&with_reports(&now, "/l", [reversed, in_order]), &first), Ok(vec![]));
+    assert_eq!(
+        outcome(&with_reports(&now, "/l", [reversed, in_order]), &first),
+        Ok(vec![])
+    );
     let pending = with_reports(&now, "/l", [in_order, reversed]);
-    assert_eq!(outcome(&pending, &first), Ok(vec!["holder_unchecked".to_owned()]));
+    assert_eq!(
+        outcome(&pending, &first),
+        Ok(vec!["holder_unchecked".to_owned()])
+    );
     let release = release(&pending, &first).unwrap().action;
-    assert_eq!(unchecked_locks(&pending, &release, Timestamp(0)), BTreeSet::from([at("/l")]));
+    assert_eq!(
+        unchecked_locks(&pending, &release, Timestamp(0)),
+        BTreeSet::from([at("/l")])
+    );
 }
 
 #[test]
 fn plan_warns_if_watches_are_not_reported() {
     let (now, [first, ..]) = contenders();
     let now = with_report(&now, incomplete(watches(&now, "/l", 2, &[])));
-    assert_eq!(outcome(&now, &first), Ok(vec!["holder_unchecked".to_owned()]));
+    assert_eq!(
+        outcome(&now, &first),
+        Ok(vec!["holder_unchecked".to_owned()])
+    );
     let release = release(&now, &first).unwrap().action;
     assert_eq!(
         unchecked_locks(&now, &release, Timestamp(0)),
@@ -102,7 +136,9 @@ fn only_contended_locks_need_watches() {
     };
     assert_eq!(unchecked(&now, &release_of("/l"), now.at), [at("/l")]);
     assert_eq!(unchecked(&now, &release_of("/alone"), now.at), []);
-    let evict = Action::Evict(SessionTarget { session: SessionId(1) });
+    let evict = Action::Evict(SessionTarget {
+        session: SessionId(1),
+    });
     assert_eq!(unchecked(&now, &evict, now.at), [at("/l"), at("/other")]);
 
     let first = zk.nth_child("/l", 0);
@@ -115,5 +151,8 @@ fn only_contended_locks_need_watches() {
     );
     // The second contender was created during the report, so it may not have set its watch yet.
     let early = with_report(&now, watches(&now, "/l", -5, &[]));
-    assert_eq!(unchecked(&early, &release_of("/l"), Timestamp(0)), [at("/l")]);
+    assert_eq!(
+        unchecked(&early, &release_of("/l"), Timestamp(0)),
+        [at("/l")]
+    );
 }

@@ -16,7 +16,10 @@ fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
     change(&mut recipe);
     let start = Instant::now();
     let is_refused = DeclaredRecipe::new(recipe).is_err();
-    assert!(start.elapsed() < Duration::from_secs(2), "the validation is slow");
+    assert!(
+        start.elapsed() < Duration::from_secs(2),
+        "the validation is slow"
+    );
     is_refused
 }
 
@@ -27,14 +30,20 @@ fn large_regular_expressions_are_refused() {
         is_refused(|recipe| recipe.members = format!("{}-(?<sequence>\\d+)", "a".repeat(64 * 1024))),
         "64 KiB"
     );
-    assert!(is_refused(|recipe| recipe.readers = Some("a".repeat(64 * 1024))), "64 KiB");
+    assert!(
+        is_refused(|recipe| recipe.readers = Some("a".repeat(64 * 1024))),
+        "64 KiB"
+    );
     // Short texts that are large when compiled.
     for large in [
         r"((\w{50}){50}){50}(?<sequence>\d+)",
         r"\w{1000}{1000}(?<sequence>\d+)",
         r"(?:\pL{500}){500}(?<sequence>\d+)",
     ] {
-        assert!(is_refused(|recipe| recipe.members = large.to_owned()), "{large}");
+        assert!(
+            is_refused(|recipe| recipe.members = large.to_owned()),
+            "{large}"
+        );
     }
     // Engines with linear time do not support these.
     for unsupported in [
@@ -43,7 +52,10 @@ fn large_regular_expressions_are_refused() {
         r"(?<!b)(?<sequence>\d+)",
         r"(?>a*)(?<sequence>\d+)",
     ] {
-        assert!(is_refused(|recipe| recipe.members = unsupported.to_owned()), "{unsupported}");
+        assert!(
+            is_refused(|recipe| recipe.members = unsupported.to_owned()),
+            "{unsupported}"
+        );
     }
     assert!(
         is_refused(|recipe| recipe.path = format!("/{}", "**/".repeat(30_000))),
@@ -61,7 +73,14 @@ fn tree_with_member(name: &str, data: &[u8]) -> Tree {
 /// The view of `/d` with a declaration.
 fn view(tree: Tree, declaration: &Declaration) -> Content {
     let revision = declared_revision(tree, declarations([declaration.clone()]));
-    view_content(&revision, &View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 });
+    view_content(
+        &revision,
+        &View::Locks {
+            query: String::new(),
+            sort: LockSort::Path,
+            limit: 10,
+        },
+    );
     view_content(&revision, &View::Lock { path: at("/d") })
 }
 
@@ -79,7 +98,11 @@ fn regular_expressions_match_in_linear_time() {
         let declared = declaration("d", "/d", DeclaredKind::Mutex, pattern);
         let start = Instant::now();
         view(tree_with_member(&name, b""), &declared);
-        assert!(start.elapsed() < Duration::from_secs(2), "{pattern}: {:?}", start.elapsed());
+        assert!(
+            start.elapsed() < Duration::from_secs(2),
+            "{pattern}: {:?}",
+            start.elapsed()
+        );
     }
 }
 
@@ -113,7 +136,11 @@ fn hostile_data_is_decoded_safely() {
             let start = Instant::now();
             let content = view(tree_with_member("n-1", data), &declared);
             let json = serde_json::to_string(&content).unwrap();
-            assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+            assert!(
+                start.elapsed() < Duration::from_secs(2),
+                "{:?}",
+                start.elapsed()
+            );
             assert!(
                 json.len() < 64 * 1024 + 4 * data.len().min(16 * 1024),
                 "{} of {}",
@@ -131,12 +158,27 @@ fn large_declared_lock_is_shown_quickly() {
     let mut tree = tree_with_member("n-1", b"");
     let data: Arc<[u8]> = Arc::from("[".repeat(4_000).as_bytes());
     for number in 0..100_000 {
-        let stat =
-            Stat { czxid: Zxid(number + 10), ephemeral_owner: 7, data_length: 4_000, ..Stat::default() };
+        let stat = Stat {
+            czxid: Zxid(number + 10),
+            ephemeral_owner: 7,
+            data_length: 4_000,
+            ..Stat::default()
+        };
         let path = at(&format!("/d/n-{}", number + 2));
-        tree.put(&path, Record { stat, data: data.clone(), readable: true });
+        tree.put(
+            &path,
+            Record {
+                stat,
+                data: data.clone(),
+                readable: true,
+            },
+        );
     }
     let start = Instant::now();
     view(tree, &declared);
-    assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
+    assert!(
+        start.elapsed() < Duration::from_secs(30),
+        "{:?}",
+        start.elapsed()
+    );
 }

@@ -2,9 +2,12 @@
 
 use zooscope_model::{Revision, Tree, views};
 use zooscope_protocol::action::ReturnPosition::{Same, Tail};
-use zooscope_protocol::action::{Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition};
+use zooscope_protocol::action::{
+    Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition,
+};
 use zooscope_protocol::{
-    Action, Bytes, ClientInfo, Item, Plan, RefusalCode, SessionId, Step, Target, Timestamp, ZnodePath, Zxid,
+    Action, Bytes, ClientInfo, Item, Plan, RefusalCode, SessionId, Step, Target, Timestamp,
+    ZnodePath, Zxid,
 };
 
 use crate::fixture::fixture;
@@ -22,12 +25,16 @@ fn requeue(
 }
 
 fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalCode> {
-    requeue(revision, queue, index, |requeue| requeue.to = QueueEnd::Head)
-        .map(|plan| plan.steps.last().unwrap().clone())
+    requeue(revision, queue, index, |requeue| {
+        requeue.to = QueueEnd::Head
+    })
+    .map(|plan| plan.steps.last().unwrap().clone())
 }
 
 fn prefix(plan: &Plan) -> &str {
-    let Some(Step::Move { prefix, .. }) = plan.steps.last() else { panic!("{:?}", plan.steps) };
+    let Some(Step::Move { prefix, .. }) = plan.steps.last() else {
+        panic!("{:?}", plan.steps)
+    };
     prefix.name()
 }
 
@@ -43,10 +50,30 @@ fn requeued_name_keeps_priority_time_or_id() {
     for (file, queue, index, expected) in [
         ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", 0, "entry-050-"),
         ("curator-5.7-queue", "/r/curator-5.7/queue", 0, "queue-"),
-        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", 0, "queue-|order-17|"),
-        ("curator-5.7-priority-queue", "/r/curator-5.7/pqueue", 2, "queue-100000005"),
-        ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", 2, "queue-|1A20AA772A6|"),
-        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", 0, "qn-"),
+        (
+            "curator-5.7-id-queue",
+            "/r/curator-5.7/idqueue",
+            0,
+            "queue-|order-17|",
+        ),
+        (
+            "curator-5.7-priority-queue",
+            "/r/curator-5.7/pqueue",
+            2,
+            "queue-100000005",
+        ),
+        (
+            "curator-5.7-delay-queue",
+            "/r/curator-5.7/dqueue",
+            2,
+            "queue-|1A20AA772A6|",
+        ),
+        (
+            "curator-5.7-simple-queue",
+            "/r/curator-5.7/simple-queue",
+            0,
+            "qn-",
+        ),
     ] {
         let plan = requeue(&fixture(file), queue, index, |_| ()).unwrap();
         assert_eq!(prefix(&plan), expected, "{file}");
@@ -64,23 +91,40 @@ fn taken_item_is_refused() {
             assert_eq!(planned, Err(RefusalCode::Taken));
         } else {
             let steps = planned.unwrap().steps;
-            let Step::TryLock { path } = &steps[0] else { panic!("{steps:?}") };
-            assert_eq!(path.as_str(), format!("/r/kazoo-2.11/lqueue/taken/{}", item.name));
+            let Step::TryLock { path } = &steps[0] else {
+                panic!("{steps:?}")
+            };
+            assert_eq!(
+                path.as_str(),
+                format!("/r/kazoo-2.11/lqueue/taken/{}", item.name)
+            );
         }
     }
     let revision = fixture("curator-5.7-queue-lockpath");
-    assert_eq!(requeue(&revision, "/r/curator-5.7/queue-locked", 0, |_| ()), Err(RefusalCode::Taken));
-    let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1, |_| ()).unwrap().steps;
-    assert!(matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks")));
+    assert_eq!(
+        requeue(&revision, "/r/curator-5.7/queue-locked", 0, |_| ()),
+        Err(RefusalCode::Taken)
+    );
+    let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1, |_| ())
+        .unwrap()
+        .steps;
+    assert!(
+        matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks"))
+    );
 }
 
 #[test]
 fn requeue_of_holder_and_release_of_item_are_refused() {
     let locks = fixture("curator-5.7-mutex");
     let holder = Target::from(&first_lock(&locks).holders[0]);
-    assert_eq!(try_plan(&locks, &Action::Requeue(holder.into())), Err(RefusalCode::NotItem));
+    assert_eq!(
+        try_plan(&locks, &Action::Requeue(holder.into())),
+        Err(RefusalCode::NotItem)
+    );
     let queues = fixture("curator-5.7-queue");
-    let action = requeue(&queues, "/r/curator-5.7/queue", 0, |_| ()).unwrap().action;
+    let action = requeue(&queues, "/r/curator-5.7/queue", 0, |_| ())
+        .unwrap()
+        .action;
     let release = Action::Release(action.target().unwrap().clone());
     assert_eq!(try_plan(&queues, &release), Err(RefusalCode::NoLock));
 }
@@ -90,19 +134,36 @@ fn requeue_to_head_lowers_number_or_priority() {
     let kazoo = fixture("kazoo-2.11-queue");
     let queue = "/r/kazoo-2.11/queue";
     // The first item has another priority, so the item gets a lower one.
-    let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else { panic!("expected a move") };
+    let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else {
+        panic!("expected a move")
+    };
     assert_eq!(prefix.name(), "entry-049-");
-    assert_eq!(head(&kazoo, queue, 0), Err(RefusalCode::NotAllowed), "it is the first item");
+    assert_eq!(
+        head(&kazoo, queue, 0),
+        Err(RefusalCode::NotAllowed),
+        "it is the first item"
+    );
     // Within one priority, the item gets the number before the first one.
-    let more = with_znode(&kazoo, "/r/kazoo-2.11/queue/entry-050-0000000007", 900, b"x");
-    let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else { panic!("expected a new name") };
+    let more = with_znode(
+        &kazoo,
+        "/r/kazoo-2.11/queue/entry-050-0000000007",
+        900,
+        b"x",
+    );
+    let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else {
+        panic!("expected a new name")
+    };
     assert_eq!(path.name(), "entry-050-0000000000");
 
     let curator = fixture("curator-5.7-priority-queue");
-    let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else { panic!() };
+    let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else {
+        panic!()
+    };
     assert_eq!(prefix.name(), "queue-0FFFFFFFC");
     let delay = fixture("curator-5.7-delay-queue");
-    let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else { panic!() };
+    let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else {
+        panic!()
+    };
     assert_eq!(prefix.name(), "queue-|1A20A70803D|");
     // No number is lower than 0.
     for (file, queue) in [
@@ -110,16 +171,32 @@ fn requeue_to_head_lowers_number_or_priority() {
         ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
     ] {
-        assert_eq!(head(&fixture(file), queue, 2), Err(RefusalCode::NotAllowed), "{file}");
+        assert_eq!(
+            head(&fixture(file), queue, 2),
+            Err(RefusalCode::NotAllowed),
+            "{file}"
+        );
     }
 }
 
 #[test]
 fn requeue_to_head_uses_number_before_first_item() {
     for (file, queue, name) in [
-        ("curator-5.7-queue", "/r/curator-5.7/queue", "queue-0000000000"),
-        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", "queue-|order-17|0000000000"),
-        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", "qn-0000000000"),
+        (
+            "curator-5.7-queue",
+            "/r/curator-5.7/queue",
+            "queue-0000000000",
+        ),
+        (
+            "curator-5.7-id-queue",
+            "/r/curator-5.7/idqueue",
+            "queue-|order-17|0000000000",
+        ),
+        (
+            "curator-5.7-simple-queue",
+            "/r/curator-5.7/simple-queue",
+            "qn-0000000000",
+        ),
     ] {
         let recorded = fixture(file);
         let first = item(&recorded, queue, 0).path;
@@ -127,7 +204,9 @@ fn requeue_to_head_uses_number_before_first_item() {
         assert!(tree.remove(&first));
         let moved = with_tree(&recorded, tree);
         let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
-        let Some(Step::Rename { path, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
+        let Some(Step::Rename { path, .. }) = plan.steps.last() else {
+            panic!("{file}: {:?}", plan.steps)
+        };
         assert_eq!(path.name(), name, "{file}");
         assert!(codes(&plan.guards).contains(&"name_is_free"), "{file}");
         assert_eq!(codes(&plan.effects)[0], "goes_to_head");
@@ -145,19 +224,36 @@ fn requeue_to_head_checks_claim_of_new_name() {
     });
     let tried: Vec<&str> = tried.collect();
     let taken = "/r/kazoo-2.11/lqueue/taken";
-    assert_eq!(tried, [format!("{taken}/entry-010-0000000002"), format!("{taken}/entry-010-0000000000")]);
+    assert_eq!(
+        tried,
+        [
+            format!("{taken}/entry-010-0000000002"),
+            format!("{taken}/entry-010-0000000000")
+        ]
+    );
 }
 
 #[test]
 fn priority_and_time_are_written_like_the_recipe() {
     let kazoo = fixture("kazoo-2.11-queue");
     let priority = |revision: &Revision, queue: &str, priority: i32| {
-        requeue(revision, queue, 0, |requeue| requeue.priority = Some(priority))
-            .map(|plan| prefix(&plan).to_owned())
+        requeue(revision, queue, 0, |requeue| {
+            requeue.priority = Some(priority)
+        })
+        .map(|plan| prefix(&plan).to_owned())
     };
-    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(), Ok("entry-007-"));
-    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 1000), Err(RefusalCode::BadRequest));
-    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", -1), Err(RefusalCode::BadRequest));
+    assert_eq!(
+        priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(),
+        Ok("entry-007-")
+    );
+    assert_eq!(
+        priority(&kazoo, "/r/kazoo-2.11/queue", 1000),
+        Err(RefusalCode::BadRequest)
+    );
+    assert_eq!(
+        priority(&kazoo, "/r/kazoo-2.11/queue", -1),
+        Err(RefusalCode::BadRequest)
+    );
     let curator = fixture("curator-5.7-priority-queue");
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
@@ -165,10 +261,16 @@ fn priority_and_time_are_written_like_the_recipe() {
         (1000, "queue-1000003E8"),
         (i32::MIN, "queue-080000000"),
     ] {
-        assert_eq!(priority(&curator, "/r/curator-5.7/pqueue", number).as_deref(), Ok(name));
+        assert_eq!(
+            priority(&curator, "/r/curator-5.7/pqueue", number).as_deref(),
+            Ok(name)
+        );
     }
     let simple = fixture("curator-5.7-simple-queue");
-    assert_eq!(priority(&simple, "/r/curator-5.7/simple-queue", 1), Err(RefusalCode::NotAllowed));
+    assert_eq!(
+        priority(&simple, "/r/curator-5.7/simple-queue", 1),
+        Err(RefusalCode::NotAllowed)
+    );
 
     let delay = fixture("curator-5.7-delay-queue");
     let due = |time: i64| {
@@ -180,9 +282,15 @@ fn priority_and_time_are_written_like_the_recipe() {
     assert_eq!(due(1_795_471_474_750).as_deref(), Ok("queue-|1A20A70803E|"));
     assert_eq!(due(0), Err(RefusalCode::BadRequest));
     let early = |revision: &Revision, queue: &str| {
-        requeue(revision, queue, 0, |requeue| requeue.not_before = Some(Due::Now)).unwrap_err()
+        requeue(revision, queue, 0, |requeue| {
+            requeue.not_before = Some(Due::Now)
+        })
+        .unwrap_err()
     };
-    assert_eq!(early(&kazoo, "/r/kazoo-2.11/queue"), RefusalCode::NotAllowed);
+    assert_eq!(
+        early(&kazoo, "/r/kazoo-2.11/queue"),
+        RefusalCode::NotAllowed
+    );
     let both = requeue(&kazoo, "/r/kazoo-2.11/queue", 2, |requeue| {
         (requeue.to, requeue.priority) = (QueueEnd::Head, Some(1));
     });
@@ -218,13 +326,24 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
     ] {
         let recorded = fixture(file);
         let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
-        assert_eq!(return_item(&recorded, Same, false), Err(RefusalCode::OwnerAlive), "{file}: no report");
-        assert_eq!(give_back(&recorded, queue, 1, Same, true), Err(RefusalCode::NotTaken), "{file}");
+        assert_eq!(
+            return_item(&recorded, Same, false),
+            Err(RefusalCode::OwnerAlive),
+            "{file}: no report"
+        );
+        assert_eq!(
+            give_back(&recorded, queue, 1, Same, true),
+            Err(RefusalCode::NotTaken),
+            "{file}"
+        );
         let with_connection = |connected| {
             let report = client_report(
                 recorded.at,
                 session,
-                ClientInfo { connected: Some(connected), ..ClientInfo::default() },
+                ClientInfo {
+                    connected: Some(connected),
+                    ..ClientInfo::default()
+                },
             );
             recorded.with_session_report(report.into(), recorded.at)
         };
@@ -238,9 +357,18 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(
             plan.steps,
             [
-                Step::Touch { path: at(claim), version: 0 },
-                Step::Check { path: item.clone(), version: 0 },
-                Step::Delete { path: at(claim), version: 0 },
+                Step::Touch {
+                    path: at(claim),
+                    version: 0
+                },
+                Step::Check {
+                    path: item.clone(),
+                    version: 0
+                },
+                Step::Delete {
+                    path: at(claim),
+                    version: 0
+                },
             ],
             "{file}"
         );
@@ -250,26 +378,49 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(plan.identities.len(), 2, "the item and the claim: {file}");
 
         let forced = return_item(&with_connection(true), Tail, true).unwrap();
-        let [Step::Touch { .. }, Step::Move { from, .. }, Step::Delete { .. }] = forced.steps.as_slice()
+        let [
+            Step::Touch { .. },
+            Step::Move { from, .. },
+            Step::Delete { .. },
+        ] = forced.steps.as_slice()
         else {
             panic!("{file}: {:?}", forced.steps)
         };
         assert_eq!(*from, item);
-        assert!(codes(&forced.warnings).contains(&"worked_on_twice"), "{file}");
+        assert!(
+            codes(&forced.warnings).contains(&"worked_on_twice"),
+            "{file}"
+        );
         // An old report does not count.
         let stale = with_connection(false);
-        let later = stale.next(stale.tree.clone(), stale.info.clone(), Timestamp(stale.at.0 + 60_000));
-        assert_eq!(return_item(&later, Same, false), Err(RefusalCode::OwnerAlive), "{file}");
+        let later = stale.next(
+            stale.tree.clone(),
+            stale.info.clone(),
+            Timestamp(stale.at.0 + 60_000),
+        );
+        assert_eq!(
+            return_item(&later, Same, false),
+            Err(RefusalCode::OwnerAlive),
+            "{file}"
+        );
     }
     let flat = fixture("curator-5.7-queue");
-    assert_eq!(give_back(&flat, "/r/curator-5.7/queue", 0, Same, true), Err(RefusalCode::NotAllowed));
+    assert_eq!(
+        give_back(&flat, "/r/curator-5.7/queue", 0, Same, true),
+        Err(RefusalCode::NotAllowed)
+    );
 }
 
 #[test]
 fn new_item_is_named_and_framed_like_the_recipe() {
     let put = |file: &str, queue: &str, change: fn(&mut Put)| {
-        let mut put =
-            Put { queue: at(queue), data: Bytes(b"hi".to_vec()), priority: None, not_before: None, id: None };
+        let mut put = Put {
+            queue: at(queue),
+            data: Bytes(b"hi".to_vec()),
+            priority: None,
+            not_before: None,
+            id: None,
+        };
         change(&mut put);
         try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
             let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
@@ -279,28 +430,84 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         })
     };
     let check = |file: &str, queue: &str, change: fn(&mut Put), prefix: &str, data: &[u8]| {
-        assert_eq!(put(file, queue, change), Ok((format!("{queue}/{prefix}"), data.to_vec())), "{file}");
+        assert_eq!(
+            put(file, queue, change),
+            Ok((format!("{queue}/{prefix}"), data.to_vec())),
+            "{file}"
+        );
     };
     let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02";
-    check("kazoo-2.11-queue", "/r/kazoo-2.11/queue", |_| (), "entry-100-", b"hi");
-    check("curator-5.7-queue", "/r/curator-5.7/queue", |_| (), "queue-", framed);
-    check("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", |_| (), "qn-", b"hi");
+    check(
+        "kazoo-2.11-queue",
+        "/r/kazoo-2.11/queue",
+        |_| (),
+        "entry-100-",
+        b"hi",
+    );
+    check(
+        "curator-5.7-queue",
+        "/r/curator-5.7/queue",
+        |_| (),
+        "queue-",
+        framed,
+    );
+    check(
+        "curator-5.7-simple-queue",
+        "/r/curator-5.7/simple-queue",
+        |_| (),
+        "qn-",
+        b"hi",
+    );
     let priority = |put: &mut Put| put.priority = Some(5);
-    check("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue", priority, "entries/entry-005-", b"hi");
+    check(
+        "kazoo-2.11-locking-queue",
+        "/r/kazoo-2.11/lqueue",
+        priority,
+        "entries/entry-005-",
+        b"hi",
+    );
     let id = |put: &mut Put| put.id = Some("a/b|c".into());
-    check("curator-5.7-id-queue", "/r/curator-5.7/idqueue", id, "queue-|a_b_c|", framed);
+    check(
+        "curator-5.7-id-queue",
+        "/r/curator-5.7/idqueue",
+        id,
+        "queue-|a_b_c|",
+        framed,
+    );
     let negative = |put: &mut Put| put.priority = Some(-3);
-    check("curator-5.7-priority-queue", "/r/curator-5.7/pqueue", negative, "queue-0FFFFFFFD", framed);
+    check(
+        "curator-5.7-priority-queue",
+        "/r/curator-5.7/pqueue",
+        negative,
+        "queue-0FFFFFFFD",
+        framed,
+    );
     let time = |put: &mut Put| put.not_before = Some(Due::At(Timestamp(1_795_471_474_750)));
-    check("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", time, "queue-|1A20A70803E|", framed);
-    assert_eq!(put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()), Err(RefusalCode::BadRequest));
-    let large =
-        put("curator-5.7-queue", "/r/curator-5.7/queue", |put| put.data.0 = vec![0; Put::MAX_DATA + 1]);
+    check(
+        "curator-5.7-delay-queue",
+        "/r/curator-5.7/dqueue",
+        time,
+        "queue-|1A20A70803E|",
+        framed,
+    );
+    assert_eq!(
+        put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()),
+        Err(RefusalCode::BadRequest)
+    );
+    let large = put("curator-5.7-queue", "/r/curator-5.7/queue", |put| {
+        put.data.0 = vec![0; Put::MAX_DATA + 1]
+    });
     assert_eq!(large, Err(RefusalCode::BadRequest));
-    assert_eq!(put("curator-5.7-queue", "/r/nowhere", |_| ()), Err(RefusalCode::NoQueue));
+    assert_eq!(
+        put("curator-5.7-queue", "/r/nowhere", |_| ()),
+        Err(RefusalCode::NoQueue)
+    );
     // Recorded items show that the frame is Curator's own.
     let recorded = fixture("curator-5.7-queue");
-    let znode = recorded.tree.get(&at("/r/curator-5.7/queue/queue-0000000000")).unwrap();
+    let znode = recorded
+        .tree
+        .get(&at("/r/curator-5.7/queue/queue-0000000000"))
+        .unwrap();
     assert_eq!(znode.data(), b"\0\x01\0\x01\x01\0\0\0\x08item-one\x02");
 }
 
@@ -310,11 +517,24 @@ fn batch_combines_single_plans() {
     let queue = "/r/kazoo-2.11/queue";
     let items = views::items(&recorded, &at(queue), 0, 9).unwrap();
     let batch = |actions: Vec<Action>| try_plan(&recorded, &Action::Batch(Batch { actions }));
-    let letter = |item: &Item| Action::DeadLetter(DeadLetter { target: Target::from(item), to: None });
+    let letter = |item: &Item| {
+        Action::DeadLetter(DeadLetter {
+            target: Target::from(item),
+            to: None,
+        })
+    };
     let plan = batch(items.iter().map(letter).collect()).unwrap();
     assert_eq!(plan.identities.len(), 3);
-    let directories = plan.steps.iter().filter(|step| matches!(step, Step::CreateDirectory { .. })).count();
-    assert_eq!((directories, plan.steps.len()), (1, 1 + 3 * 2), "the directory is created once");
+    let directories = plan
+        .steps
+        .iter()
+        .filter(|step| matches!(step, Step::CreateDirectory { .. }))
+        .count();
+    assert_eq!(
+        (directories, plan.steps.len()),
+        (1, 1 + 3 * 2),
+        "the directory is created once"
+    );
     assert_eq!(plan.subject, at(queue));
     assert_eq!(plan.confirm.expected, "3");
 
@@ -325,14 +545,26 @@ fn batch_combines_single_plans() {
         Err(RefusalCode::BadRequest),
         "the same item twice"
     );
-    assert_eq!(batch(vec![tail(&items[0]), letter(&items[1])]), Err(RefusalCode::BadRequest), "two types");
-    let first = Action::Requeue(Requeue { to: QueueEnd::Head, ..Target::from(&items[2]).into() });
+    assert_eq!(
+        batch(vec![tail(&items[0]), letter(&items[1])]),
+        Err(RefusalCode::BadRequest),
+        "two types"
+    );
+    let first = Action::Requeue(Requeue {
+        to: QueueEnd::Head,
+        ..Target::from(&items[2]).into()
+    });
     assert_eq!(batch(vec![first]), Err(RefusalCode::BadRequest));
-    let nested = Action::Batch(Batch { actions: vec![tail(&items[0])] });
+    let nested = Action::Batch(Batch {
+        actions: vec![tail(&items[0])],
+    });
     assert_eq!(batch(vec![nested]), Err(RefusalCode::BadRequest));
     let mut recreated = items[1].clone();
     recreated.czxid = Zxid(1);
-    assert_eq!(batch(vec![tail(&items[0]), tail(&recreated)]), Err(RefusalCode::Changed));
+    assert_eq!(
+        batch(vec![tail(&items[0]), tail(&recreated)]),
+        Err(RefusalCode::Changed)
+    );
     let many = (0..=Batch::MAX_ACTIONS).map(|_| tail(&items[0])).collect();
     assert_eq!(batch(many), Err(RefusalCode::BadRequest));
 }
@@ -344,8 +576,15 @@ fn likely_and_system_queues_refuse_actions() {
     let target = Target::from(&item(&recorded, queue, 0));
     for action in [
         Action::Requeue(target.clone().into()),
-        Action::DeadLetter(DeadLetter { target: target.clone(), to: None }),
-        Action::GiveBack(GiveBack { target: target.clone(), to: Same, force: true }),
+        Action::DeadLetter(DeadLetter {
+            target: target.clone(),
+            to: None,
+        }),
+        Action::GiveBack(GiveBack {
+            target: target.clone(),
+            to: Same,
+            force: true,
+        }),
         Action::Put(Put {
             queue: at(queue),
             data: Bytes::default(),
@@ -354,7 +593,12 @@ fn likely_and_system_queues_refuse_actions() {
             id: None,
         }),
     ] {
-        assert_eq!(try_plan(&recorded, &action), Err(RefusalCode::NotAllowed), "{}", action.name());
+        assert_eq!(
+            try_plan(&recorded, &action),
+            Err(RefusalCode::NotAllowed),
+            "{}",
+            action.name()
+        );
     }
     assert_eq!(target.path.parent(), ZnodePath::parse(queue).ok());
     // The server refuses this unless a rule of the policy allows it.

@@ -2,7 +2,9 @@
 
 use zooscope_model::{Revision, Tree, plan, views};
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::{Action, Confidence, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp};
+use zooscope_protocol::{
+    Action, Confidence, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp,
+};
 
 use crate::support::{all_locks, at, live_revision, record};
 
@@ -22,13 +24,23 @@ impl LayoutTree {
     /// Parses one znode per line: `PATH @SESSION = DATA`. Without a session it is persistent. Missing parents are created.
     pub(crate) fn parse(text: &str) -> Self {
         let mut tree = Tree::default();
-        for (number, line) in text.lines().map(str::trim).filter(|line| !line.is_empty()).enumerate() {
-            let line = GUIDS.iter().fold(line.to_owned(), |line, (short, guid)| line.replace(short, guid));
+        for (number, line) in text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty())
+            .enumerate()
+        {
+            let line = GUIDS.iter().fold(line.to_owned(), |line, (short, guid)| {
+                line.replace(short, guid)
+            });
             let (line, data) = line.split_once(" = ").unwrap_or((&line, ""));
             let (path, session) = line.split_once(" @").unwrap_or((line, "0"));
             let path = at(path.trim());
             let czxid = 10 + i64::try_from(number).unwrap();
-            tree.put_with_ancestors(&path, record(czxid, session.trim().parse().unwrap(), data.as_bytes()));
+            tree.put_with_ancestors(
+                &path,
+                record(czxid, session.trim().parse().unwrap(), data.as_bytes()),
+            );
         }
         Self(live_revision(tree, Timestamp(1_000)))
     }
@@ -36,14 +48,29 @@ impl LayoutTree {
     /// Checks the only lock, and that it can be released only if it is certain and belongs to no other system. `members` are the
     /// holders and the waiters: `a b | c>b` if `a` and `b` hold and `c` waits for `b`.
     #[track_caller]
-    pub(crate) fn check_lock(&self, path: &str, recipe: &str, confidence: Confidence, members: &str) -> Lock {
+    pub(crate) fn check_lock(
+        &self,
+        path: &str,
+        recipe: &str,
+        confidence: Confidence,
+        members: &str,
+    ) -> Lock {
         let [lock] = all_locks(&self.0).try_into().unwrap();
         assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
         assert_eq!(lock.path.as_str(), path);
         assert_eq!(lock.recipe.to_string(), recipe);
-        assert_eq!((lock.confidence, describe_members(&lock).as_str()), (confidence, members));
+        assert_eq!(
+            (lock.confidence, describe_members(&lock).as_str()),
+            (confidence, members)
+        );
         assert!(views::lock_detection_reason(&self.0, &lock.path).ends_with('.'));
-        assert_eq!(lock.findings.iter().filter(|finding| finding.code == "foreign_child").count(), 0);
+        assert_eq!(
+            lock.findings
+                .iter()
+                .filter(|finding| finding.code == "foreign_child")
+                .count(),
+            0
+        );
         if let Some(holder) = lock.holders.first() {
             let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
             let is_allowed = lock.hands_off.is_none()
@@ -52,7 +79,12 @@ impl LayoutTree {
             assert_eq!(planned.is_ok(), is_allowed);
             if let Err(Refusal { code, detail }) = planned {
                 assert_eq!(code, RefusalCode::NotAllowed);
-                assert!(lock.hands_off.as_ref().is_none_or(|reason| detail == *reason), "{detail}");
+                assert!(
+                    lock.hands_off
+                        .as_ref()
+                        .is_none_or(|reason| detail == *reason),
+                    "{detail}"
+                );
             }
         }
         lock
@@ -60,12 +92,26 @@ impl LayoutTree {
 
     /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other system.
     #[track_caller]
-    pub(crate) fn check_queue(&self, path: &str, recipe: &str, confidence: Confidence, depth: usize) {
+    pub(crate) fn check_queue(
+        &self,
+        path: &str,
+        recipe: &str,
+        confidence: Confidence,
+        depth: usize,
+    ) {
         assert_eq!(all_locks(&self.0), []);
-        let [path_found] = views::queue_paths(&self.0, "", QueueSort::Path).try_into().unwrap();
+        let [path_found] = views::queue_paths(&self.0, "", QueueSort::Path)
+            .try_into()
+            .unwrap();
         let queue = views::queue(&self.0, &path_found).unwrap();
-        assert_eq!((path_found.as_str(), queue.recipe.to_string().as_str()), (path, recipe));
-        assert_eq!((queue.confidence, queue.depth as usize), (confidence, depth));
+        assert_eq!(
+            (path_found.as_str(), queue.recipe.to_string().as_str()),
+            (path, recipe)
+        );
+        assert_eq!(
+            (queue.confidence, queue.depth as usize),
+            (confidence, depth)
+        );
         assert!(views::queue_detection_reason(&self.0, &path_found).ends_with('.'));
         assert_eq!(queue.findings, []);
         let items = views::items(&self.0, &path_found, 0, usize::MAX).unwrap();
@@ -81,13 +127,22 @@ impl LayoutTree {
 }
 
 fn describe_members(lock: &Lock) -> String {
-    let short =
-        |name: &str| GUIDS.iter().fold(name.to_owned(), |name, (short, guid)| name.replace(guid, short));
+    let short = |name: &str| {
+        GUIDS.iter().fold(name.to_owned(), |name, (short, guid)| {
+            name.replace(guid, short)
+        })
+    };
     let holders = lock.holders.iter().map(|holder| short(&holder.name));
     let waiters = lock.waiters.iter().map(|waiter| {
-        let watched = waiter.waits_for.as_ref().map(|path| short(path.name())).unwrap_or_default();
+        let watched = waiter
+            .waits_for
+            .as_ref()
+            .map(|path| short(path.name()))
+            .unwrap_or_default();
         format!("{}>{watched}", short(&waiter.name))
     });
     let (holders, waiters) = (holders.collect::<Vec<_>>(), waiters.collect::<Vec<_>>());
-    format!("{} | {}", holders.join(" "), waiters.join(" ")).trim().to_owned()
+    format!("{} | {}", holders.join(" "), waiters.join(" "))
+        .trim()
+        .to_owned()
 }

@@ -8,21 +8,37 @@ use crate::layout_tree::LayoutTree;
 use crate::support::{all_locks, assert_nothing_found, at};
 use crate::test_tree::{TestTree, guid};
 
-const CURATOR_MUTEX: &str = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
+const CURATOR_MUTEX: &str =
+    "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
 const CLIENT_LOCK: &str = "zookeeper-client.Lock or php-zookeeper-recipes.Lock";
 
 #[test]
 fn ended_kazoo_lease_has_no_holder() {
     let lease = |end| {
-        let holder = format!(r#"/l/lease_holder = {{"version": 1, "holder": "h", "end": "{end}"}}"#);
-        LayoutTree::parse(&holder).check_lock("/l", "kazoo.NonBlockingLease", Certain, "lease_holder |")
+        let holder =
+            format!(r#"/l/lease_holder = {{"version": 1, "holder": "h", "end": "{end}"}}"#);
+        LayoutTree::parse(&holder).check_lock(
+            "/l",
+            "kazoo.NonBlockingLease",
+            Certain,
+            "lease_holder |",
+        )
     };
     let ended = lease("1970-01-01T00:00:01");
-    assert_eq!((ended.kind, ended.findings[0].code.as_str()), (LockKind::Lease, "lease_ended"));
-    assert_eq!((ended.held_by, ended.holders[0].state, ended.held_since), (0, MemberState::Present, None));
+    assert_eq!(
+        (ended.kind, ended.findings[0].code.as_str()),
+        (LockKind::Lease, "lease_ended")
+    );
+    assert_eq!(
+        (ended.held_by, ended.holders[0].state, ended.held_since),
+        (0, MemberState::Present, None)
+    );
     assert_eq!(ended.holders[0].identity.as_deref(), Some("h"));
     let runs = lease("1970-01-01T00:00:02");
-    assert_eq!((runs.findings[0].code.as_str(), runs.held_by), ("lease_runs", 1));
+    assert_eq!(
+        (runs.findings[0].code.as_str(), runs.held_by),
+        ("lease_runs", 1)
+    );
     assert_eq!(runs.holders[0].state, MemberState::Holding);
     let root = r#"/lease_holder = {"version": 1, "holder": "h", "end": "1970-01-01T00:00:02"}"#;
     LayoutTree::parse(root).check_lock("/", "kazoo.NonBlockingLease", Certain, "lease_holder |");
@@ -47,7 +63,11 @@ fn flink_locks_are_not_a_barrier() {
     let flink = |data: &[u8]| {
         let mut zk = TestTree::default();
         zk.create("/flink/c/jobgraphs/j", 0, data);
-        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", guid(1)), 1, b"10.0.0.1");
+        zk.create(
+            &format!("/flink/c/jobgraphs/j/locks/{}", guid(1)),
+            1,
+            b"10.0.0.1",
+        );
         zk
     };
     assert_nothing_found(&flink(&[0xac, 0xed, 0, 5]).revision());
@@ -104,11 +124,21 @@ fn inner_lock_is_never_a_mutex() {
         ("/x = 1\n/x/{B} = m0", Certain),
         ("/x = 3\n/x/file", Likely),
     ] {
-        let tree = LayoutTree::parse(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"));
+        let tree = LayoutTree::parse(&format!(
+            "{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"
+        ));
         let [lock] = all_locks(&tree.0).try_into().unwrap();
-        assert_eq!((lock.path.as_str(), lock.kind), ("/x", LockKind::Semaphore), "{directory}");
+        assert_eq!(
+            (lock.path.as_str(), lock.kind),
+            ("/x", LockKind::Semaphore),
+            "{directory}"
+        );
         assert_eq!(lock.confidence, confidence, "{directory}");
-        assert_eq!((lock.blocked, lock.waiters[0].session.unwrap().0), (1, 1), "{directory}");
+        assert_eq!(
+            (lock.blocked, lock.waiters[0].session.unwrap().0),
+            (1, 1),
+            "{directory}"
+        );
     }
 }
 
@@ -139,27 +169,56 @@ fn aiozk_shared_lock() {
          /l/read-{B}-0000000002 @3",
     );
     let members = "read-{A}-0000000000 | write-{B}-0000000001>read-{A}-0000000000 read-{B}-0000000002>write-{B}-0000000001";
-    assert_eq!(lock.check_lock("/l", "aiozk.SharedLock", Certain, members).kind, LockKind::ReadWrite);
+    assert_eq!(
+        lock.check_lock("/l", "aiozk.SharedLock", Certain, members)
+            .kind,
+        LockKind::ReadWrite
+    );
 }
 
 #[test]
 fn aiozk_election_lease_and_party() {
-    let election = LayoutTree::parse("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
+    let election =
+        LayoutTree::parse("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
     let members = "candidate-{A}-0000000000 | candidate-{B}-0000000001>candidate-{A}-0000000000";
     election.check_lock("/e", "aiozk.LeaderElection", Certain, members);
-    let lease = LayoutTree::parse("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
-    let lease = lease.check_lock("/l", "aiozk.Lease", Certain, "lease-{A}-0000000000 lease-{B}-0000000001 |");
-    assert_eq!((lease.kind, lease.holders[0].identity.as_deref()), (LockKind::Lease, None));
+    let lease =
+        LayoutTree::parse("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
+    let lease = lease.check_lock(
+        "/l",
+        "aiozk.Lease",
+        Certain,
+        "lease-{A}-0000000000 lease-{B}-0000000001 |",
+    );
+    assert_eq!(
+        (lease.kind, lease.holders[0].identity.as_deref()),
+        (LockKind::Lease, None)
+    );
     let party = LayoutTree::parse("/p/me-{A}-0000000000 @1");
-    assert_eq!(party.check_lock("/p", "aiozk.Party", Likely, "me-{A}-0000000000 |").kind, LockKind::Group);
+    assert_eq!(
+        party
+            .check_lock("/p", "aiozk.Party", Likely, "me-{A}-0000000000 |")
+            .kind,
+        LockKind::Group
+    );
 }
 
 #[test]
 fn aiozk_double_barrier_waits_for_sentinel() {
     let filling = LayoutTree::parse("/d/worker-{A}-0000000000 @1");
-    filling.check_lock("/d", "aiozk.DoubleBarrier", Likely, "| worker-{A}-0000000000>sentinel");
+    filling.check_lock(
+        "/d",
+        "aiozk.DoubleBarrier",
+        Likely,
+        "| worker-{A}-0000000000>sentinel",
+    );
     let full = LayoutTree::parse("/d/worker-{A}-0000000000 @1\n/d/sentinel");
-    full.check_lock("/d", "aiozk.DoubleBarrier", Certain, "worker-{A}-0000000000 |");
+    full.check_lock(
+        "/d",
+        "aiozk.DoubleBarrier",
+        Certain,
+        "worker-{A}-0000000000 |",
+    );
 }
 
 #[test]
@@ -172,8 +231,14 @@ fn zookeeper_crate_latch() {
 #[test]
 fn ruby_locks() {
     let path = "/_zklocking/a__b";
-    let lock = LayoutTree::parse("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
-    lock.check_lock(path, "zk-ruby.ExclusiveLocker", Likely, "ex0000000000 | ex0000000001>ex0000000000");
+    let lock =
+        LayoutTree::parse("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
+    lock.check_lock(
+        path,
+        "zk-ruby.ExclusiveLocker",
+        Likely,
+        "ex0000000000 | ex0000000001>ex0000000000",
+    );
     let shared = LayoutTree::parse(
         "/_zklocking/a__b/sh0000000000 @1
          /_zklocking/a__b/sh0000000001 @2
@@ -181,15 +246,24 @@ fn ruby_locks() {
          /_zklocking/a__b/sh0000000003 @4",
     );
     let members = "sh0000000000 sh0000000001 | ex0000000002>sh0000000001 sh0000000003>ex0000000002";
-    shared.check_lock(path, "zk-ruby.SharedLocker or zk-ruby.ExclusiveLocker", Likely, members);
+    shared.check_lock(
+        path,
+        "zk-ruby.SharedLocker or zk-ruby.ExclusiveLocker",
+        Likely,
+        members,
+    );
 }
 
 #[test]
 fn ruby_semaphore_has_no_known_waiters() {
-    let semaphore = LayoutTree::parse("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
+    let semaphore =
+        LayoutTree::parse("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
     let members = "sem0000000000 sem0000000001 |";
     let lock = semaphore.check_lock("/_zksemaphore/s", "zk-ruby.Semaphore", Likely, members);
-    assert_eq!((lock.capacity, lock.holders[0].state), (None, MemberState::Present));
+    assert_eq!(
+        (lock.capacity, lock.holders[0].state),
+        (None, MemberState::Present)
+    );
 }
 
 #[test]
@@ -201,7 +275,8 @@ fn ruby_election_and_queue() {
     );
     let members = "ballot0000000000 | ballot0000000001>ballot0000000000";
     election.check_lock("/_zkelection/e", "zk-ruby.Election", Likely, members);
-    let queue = LayoutTree::parse("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
+    let queue =
+        LayoutTree::parse("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
     queue.check_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
     assert_nothing_found(&LayoutTree::parse("/log/message0000000000 = x").0);
 }
@@ -218,7 +293,13 @@ fn php_lock_and_symfony_lock() {
         "/s/a @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=
          /s/b @2 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
     );
-    assert_eq!(all_locks(&two.0).iter().map(|lock| lock.path.as_str()).collect::<Vec<_>>(), ["/s/a", "/s/b"]);
+    assert_eq!(
+        all_locks(&two.0)
+            .iter()
+            .map(|lock| lock.path.as_str())
+            .collect::<Vec<_>>(),
+        ["/s/a", "/s/b"]
+    );
 }
 
 #[test]
@@ -242,27 +323,48 @@ fn solr_election_with_equal_numbers() {
         "3-10.0.0.3:8983_solr-n_0000000001",
     );
     let members = format!("{first} | {second}>{first} {third}>{second}");
-    let lock = election.check_lock("/overseer_elect/election", "solr.LeaderElector", Certain, &members);
-    assert_eq!(lock.holders[0].identity.as_deref(), Some("10.0.0.1:8983_solr"));
+    let lock = election.check_lock(
+        "/overseer_elect/election",
+        "solr.LeaderElector",
+        Certain,
+        &members,
+    );
+    assert_eq!(
+        lock.holders[0].identity.as_deref(),
+        Some("10.0.0.1:8983_solr")
+    );
     assert!(lock.hands_off.is_some());
     let shard = LayoutTree::parse(
         "/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1",
     );
     let path = "/collections/c/leader_elect/s1/election";
-    let lock =
-        shard.check_lock(path, "solr.LeaderElector", Certain, "1-n1:8983_solr-core_node3-n_0000000000 |");
-    assert_eq!(lock.holders[0].identity.as_deref(), Some("n1:8983_solr-core_node3"));
+    let lock = shard.check_lock(
+        path,
+        "solr.LeaderElector",
+        Certain,
+        "1-n1:8983_solr-core_node3-n_0000000000 |",
+    );
+    assert_eq!(
+        lock.holders[0].identity.as_deref(),
+        Some("n1:8983_solr-core_node3")
+    );
 }
 
 #[test]
 fn solr_queues() {
-    let state = LayoutTree::parse("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
+    let state =
+        LayoutTree::parse("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
     state.check_queue("/overseer/queue", "solr.OverseerQueue", Certain, 2);
     let tasks = LayoutTree::parse(
         "/overseer/collection-queue-work/qnr-0000000000 @1
          /overseer/collection-queue-work/qn-0000000000 = {}",
     );
-    tasks.check_queue("/overseer/collection-queue-work", "solr.OverseerTaskQueue", Certain, 1);
+    tasks.check_queue(
+        "/overseer/collection-queue-work",
+        "solr.OverseerTaskQueue",
+        Certain,
+        1,
+    );
 }
 
 #[test]
@@ -280,8 +382,12 @@ fn hive_locks_all_hold() {
          /hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000001 @2 = hive_2:1795473143000:IMPLICIT:select 1:10.0.0.6",
     );
     let members = "LOCK-SHARED-0000000000 LOCK-SHARED-0000000001 |";
-    let lock =
-        tree.check_lock("/hive_zookeeper_namespace/db/t", "hive.ZooKeeperHiveLockManager", Certain, members);
+    let lock = tree.check_lock(
+        "/hive_zookeeper_namespace/db/t",
+        "hive.ZooKeeperHiveLockManager",
+        Certain,
+        members,
+    );
     assert_eq!(lock.kind, LockKind::ReadWrite);
     assert_eq!(lock.holders[0].session, None, "it is persistent");
     let identity = "10.0.0.5, query hive_1 (IMPLICIT): select * from t";
@@ -295,11 +401,26 @@ fn hbase_table_lock_master_and_servers() {
          /hbase/table-lock/t/write-0000000001 @2",
     );
     let members = "read-0000000000 | write-0000000001>read-0000000000";
-    table.check_lock("/hbase/table-lock/t", "hbase.TableLockManager", Certain, members);
+    table.check_lock(
+        "/hbase/table-lock/t",
+        "hbase.TableLockManager",
+        Certain,
+        members,
+    );
     let master = LayoutTree::parse("/hbase/master @1\n/hbase/hbaseid = x");
-    master.check_lock("/hbase/master", "hbase.ActiveMasterManager", Certain, "master |");
+    master.check_lock(
+        "/hbase/master",
+        "hbase.ActiveMasterManager",
+        Certain,
+        "master |",
+    );
     let servers = LayoutTree::parse("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
-    servers.check_lock("/hbase/rs", "hbase.RegionServers", Certain, "host-1,16020,1795473142000 |");
+    servers.check_lock(
+        "/hbase/rs",
+        "hbase.RegionServers",
+        Certain,
+        "host-1,16020,1795473142000 |",
+    );
 }
 
 #[test]
@@ -310,12 +431,23 @@ fn kafka_controller_and_brokers() {
            /kafka/config/changes/config_change_0000000000 = {"version":2}
            /kafka/config/changes/config_change_0000000001 = {"version":2}"#,
     );
-    let lock = controller.check_lock("/kafka/controller", "kafka.Controller", Certain, "controller |");
+    let lock = controller.check_lock(
+        "/kafka/controller",
+        "kafka.Controller",
+        Certain,
+        "controller |",
+    );
     assert_eq!(lock.holders[0].identity.as_deref(), Some("broker 7"));
-    assert_eq!(views::sessions(&controller.0, "", 10).rows[0].holds, [lock.path]);
+    assert_eq!(
+        views::sessions(&controller.0, "", 10).rows[0].holds,
+        [lock.path]
+    );
     let brokers = LayoutTree::parse(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
     let lock = brokers.check_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
-    assert_eq!(lock.holders[0].identity.as_deref(), Some("7 (kafka-7:9092)"));
+    assert_eq!(
+        lock.holders[0].identity.as_deref(),
+        Some("7 (kafka-7:9092)")
+    );
 }
 
 #[test]
@@ -329,7 +461,10 @@ fn mesos_master() {
     let locks = all_locks(&tree.0);
     assert_eq!(locks.len(), 1);
     assert_eq!(locks[0].recipe.to_string(), "mesos.MasterContender");
-    assert_eq!(locks[0].holders[0].identity.as_deref(), Some("master@10.0.0.1:5050"));
+    assert_eq!(
+        locks[0].holders[0].identity.as_deref(),
+        Some("master@10.0.0.1:5050")
+    );
     assert_eq!((locks[0].blocked, locks[0].findings.len()), (1, 0));
 }
 
@@ -337,49 +472,118 @@ fn mesos_master() {
 fn ambiguous_names_are_likely() {
     let info = LayoutTree::parse("/app/cache/info_0000000000 @1\n/app/cache/info_0000000001 @2");
     let members = "info_0000000000 | info_0000000001>info_0000000000";
-    assert_eq!(info.check_lock("/app/cache", "mesos.MasterContender", Likely, members).hands_off, None);
+    assert_eq!(
+        info.check_lock("/app/cache", "mesos.MasterContender", Likely, members)
+            .hands_off,
+        None
+    );
     let master = LayoutTree::parse("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
-    let lock = master.check_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |");
+    let lock = master.check_lock(
+        "/app/cache",
+        "mesos.MasterContender",
+        Certain,
+        "info_0000000000 |",
+    );
     assert!(lock.hands_off.is_some());
     let candidates = LayoutTree::parse("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
-    candidates.check_lock("/app/nodes", names, Likely, "n_0000000000 | n_0000000001>n_0000000000");
+    candidates.check_lock(
+        "/app/nodes",
+        names,
+        Likely,
+        "n_0000000000 | n_0000000001>n_0000000000",
+    );
 }
 
 #[test]
 fn systems_with_curator_name_both() {
     for (path, recipe) in [
-        ("/storm/leader-lock", "storm.LeaderElector or curator.LeaderLatch"),
-        ("/flink/default/latch", "flink.LeaderElection or curator.LeaderLatch"),
-        ("/flink/default/leaderlatch/dispatcher", "flink.LeaderElection or curator.LeaderLatch"),
-        ("/druid/coordinator/_COORDINATOR", "druid.LeaderSelector or curator.LeaderLatch"),
-        ("/druid/overlord/_OVERLORD", "druid.LeaderSelector or curator.LeaderLatch"),
-        ("/spark/leader_election", "spark.LeaderElection or curator.LeaderLatch"),
+        (
+            "/storm/leader-lock",
+            "storm.LeaderElector or curator.LeaderLatch",
+        ),
+        (
+            "/flink/default/latch",
+            "flink.LeaderElection or curator.LeaderLatch",
+        ),
+        (
+            "/flink/default/leaderlatch/dispatcher",
+            "flink.LeaderElection or curator.LeaderLatch",
+        ),
+        (
+            "/druid/coordinator/_COORDINATOR",
+            "druid.LeaderSelector or curator.LeaderLatch",
+        ),
+        (
+            "/druid/overlord/_OVERLORD",
+            "druid.LeaderSelector or curator.LeaderLatch",
+        ),
+        (
+            "/spark/leader_election",
+            "spark.LeaderElection or curator.LeaderLatch",
+        ),
     ] {
-        let tree = format!("{path}/_c_{{a}}-latch-0000000000 @1 = host-1:6627\n/storm/supervisors\n");
+        let tree =
+            format!("{path}/_c_{{a}}-latch-0000000000 @1 = host-1:6627\n/storm/supervisors\n");
         let tree = LayoutTree::parse(&tree);
         let lock = tree.check_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
-        assert_eq!((lock.kind, lock.hands_off.is_some()), (LockKind::Election, true), "{path}");
+        assert_eq!(
+            (lock.kind, lock.hands_off.is_some()),
+            (LockKind::Election, true),
+            "{path}"
+        );
     }
     for (path, kind, recipe) in [
-        ("/nifi/leaders/Primary Node", "lock-", "nifi.LeaderElection or curator.LeaderSelector"),
-        ("/oozie/locks/job-1", "lock-", "oozie.ZKLocksService or curator.InterProcessMutex"),
-        ("/oozie/locks/job-1", "__WRIT__", "oozie.ZKLocksService or curator.InterProcessReadWriteLock"),
+        (
+            "/nifi/leaders/Primary Node",
+            "lock-",
+            "nifi.LeaderElection or curator.LeaderSelector",
+        ),
+        (
+            "/oozie/locks/job-1",
+            "lock-",
+            "oozie.ZKLocksService or curator.InterProcessMutex",
+        ),
+        (
+            "/oozie/locks/job-1",
+            "__WRIT__",
+            "oozie.ZKLocksService or curator.InterProcessReadWriteLock",
+        ),
     ] {
         let tree = LayoutTree::parse(&format!("{path}/_c_{{a}}-{kind}0000000000 @1"));
-        let lock = tree.check_lock(path, recipe, Certain, &format!("_c_{{a}}-{kind}0000000000 |"));
+        let lock = tree.check_lock(
+            path,
+            recipe,
+            Certain,
+            &format!("_c_{{a}}-{kind}0000000000 |"),
+        );
         assert!(lock.hands_off.is_some(), "{path}");
     }
     // Other programs use similar names.
     let shop = LayoutTree::parse("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
     let names = "storm.LeaderElector or curator.LeaderLatch";
-    let lock = shop.check_lock("/shop/leader-lock", names, Likely, "_c_{a}-latch-0000000000 |");
+    let lock = shop.check_lock(
+        "/shop/leader-lock",
+        names,
+        Likely,
+        "_c_{a}-latch-0000000000 |",
+    );
     assert_eq!(lock.hands_off, None);
     let unified = LayoutTree::parse("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
-    unified.check_lock("/unified/leaders/x", CURATOR_MUTEX, Certain, "_c_{a}-lock-0000000000 |");
+    unified.check_lock(
+        "/unified/leaders/x",
+        CURATOR_MUTEX,
+        Certain,
+        "_c_{a}-lock-0000000000 |",
+    );
     let plain = LayoutTree::parse("/app/leader/_c_{a}-latch-0000000000 @1");
     let names = "curator.LeaderLatch or zookeeper-client.Lock";
-    assert_eq!(plain.check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |").hands_off, None);
+    assert_eq!(
+        plain
+            .check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |")
+            .hands_off,
+        None
+    );
 }
 
 #[test]
@@ -402,22 +606,43 @@ fn bookkeeper_auditor_and_locks_on_ledgers() {
          /ledgers/underreplication/locks/urL0000000123 @2",
     );
     let path = format!("{base}/locks");
-    let lock =
-        locks.check_lock(&path, "bookkeeper.UnderreplicationLocks", Certain, "urL9000000123 urL0000000123 |");
-    assert_eq!(lock.holders[0].sequence, None, "the number is the id of a ledger");
+    let lock = locks.check_lock(
+        &path,
+        "bookkeeper.UnderreplicationLocks",
+        Certain,
+        "urL9000000123 urL0000000123 |",
+    );
+    assert_eq!(
+        lock.holders[0].sequence, None,
+        "the number is the id of a ledger"
+    );
 }
 
 #[test]
 fn pulsar_accumulo_vitess_and_helix() {
-    let pulsar = LayoutTree::parse(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
-    let lock = pulsar.check_lock("/loadbalance/leader", "pulsar.LeaderElectionService", Certain, "leader |");
-    assert_eq!(lock.holders[0].identity.as_deref(), Some("http://broker-1:8080"));
+    let pulsar =
+        LayoutTree::parse(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
+    let lock = pulsar.check_lock(
+        "/loadbalance/leader",
+        "pulsar.LeaderElectionService",
+        Certain,
+        "leader |",
+    );
+    assert_eq!(
+        lock.holders[0].identity.as_deref(),
+        Some("http://broker-1:8080")
+    );
     let accumulo = LayoutTree::parse(
         "/accumulo/i/managers/lock/zlock#{a}#0000000000 @1
          /accumulo/i/managers/lock/zlock#{b}#0000000001 @2",
     );
     let members = "zlock#{a}#0000000000 | zlock#{b}#0000000001>zlock#{a}#0000000000";
-    accumulo.check_lock("/accumulo/i/managers/lock", "accumulo.ServiceLock", Certain, members);
+    accumulo.check_lock(
+        "/accumulo/i/managers/lock",
+        "accumulo.ServiceLock",
+        Certain,
+        members,
+    );
     let vitess = LayoutTree::parse(
         r#"/vitess/global/keyspaces/k/locks/0000000000 @1 = {"Action":"Reshard","HostName":"h","UserName":"u"}"#,
     );
@@ -425,16 +650,31 @@ fn pulsar_accumulo_vitess_and_helix() {
     let lock = vitess.check_lock(path, "vitess.Lock", Certain, "0000000000 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h"));
     let helix = LayoutTree::parse(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
-    helix.check_lock("/pinot/CONTROLLER/LEADER", "helix.Controller", Certain, "LEADER |");
+    helix.check_lock(
+        "/pinot/CONTROLLER/LEADER",
+        "helix.Controller",
+        Certain,
+        "LEADER |",
+    );
     let instances = LayoutTree::parse("/pinot/LIVEINSTANCES/Server_1 @1");
-    instances.check_lock("/pinot/LIVEINSTANCES", "helix.LiveInstances", Certain, "Server_1 |");
+    instances.check_lock(
+        "/pinot/LIVEINSTANCES",
+        "helix.LiveInstances",
+        Certain,
+        "Server_1 |",
+    );
 }
 
 #[test]
 fn dubbo_registry_is_a_group() {
     let tree = LayoutTree::parse("/dubbo/com.x.Orders/providers/dubbo%3A%2F%2F10.0.0.1%3A20880 @1");
     let path = "/dubbo/com.x.Orders/providers";
-    let lock = tree.check_lock(path, "dubbo.Registry", Certain, "dubbo%3A%2F%2F10.0.0.1%3A20880 |");
+    let lock = tree.check_lock(
+        path,
+        "dubbo.Registry",
+        Certain,
+        "dubbo%3A%2F%2F10.0.0.1%3A20880 |",
+    );
     assert_eq!(lock.kind, LockKind::Group);
 }
 
@@ -451,7 +691,10 @@ fn old_delay_does_not_turn_times_into_ids() {
     let delay = queue(["19A00000000", "00001388"]);
     delay.check_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
     let items = views::items(&delay.0, &at("/q"), 0, 9).unwrap();
-    let due: Vec<_> = items.iter().map(|item| item.not_before.unwrap().0).collect();
+    let due: Vec<_> = items
+        .iter()
+        .map(|item| item.not_before.unwrap().0)
+        .collect();
     assert_eq!(due, [5_000, 0x19A_0000_0000], "the due item is taken first");
     queue(["DEADBEEF", "00001388"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
     queue(["19A00000000", "order"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
@@ -463,7 +706,12 @@ fn curator_queue_shard() {
         "/q/queue-{a}/queue-0000000000 = \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}",
     );
     let path = "/q/queue-129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5";
-    queue.check_queue(path, "curator.QueueSharder or curator.DistributedQueue", Certain, 1);
+    queue.check_queue(
+        path,
+        "curator.QueueSharder or curator.DistributedQueue",
+        Certain,
+        1,
+    );
 }
 
 #[test]
@@ -472,9 +720,19 @@ fn hand_written_locks_are_recognised_by_name() {
     let members = "writelock_0000000000 | writelock_0000000001>writelock_0000000000";
     lock.check_lock("/jobs", "zookeeper-docs.Lock", Likely, members);
     let bare = LayoutTree::parse("/app/locks/orders/0000000000 @1");
-    bare.check_lock("/app/locks/orders", "zookeeper-docs.Lock", Likely, "0000000000 |");
+    bare.check_lock(
+        "/app/locks/orders",
+        "zookeeper-docs.Lock",
+        Likely,
+        "0000000000 |",
+    );
     let election = LayoutTree::parse("/app/leader/guid-7-0000000000 @1");
-    election.check_lock("/app/leader", "zookeeper-docs.LeaderElection", Likely, "guid-7-0000000000 |");
+    election.check_lock(
+        "/app/leader",
+        "zookeeper-docs.LeaderElection",
+        Likely,
+        "guid-7-0000000000 |",
+    );
     let shared = LayoutTree::parse("/l/read-0000000000 @1\n/l/write-0000000001 @2");
     let members = "read-0000000000 | write-0000000001>read-0000000000";
     shared.check_lock("/l", "zookeeper-docs.SharedLock", Likely, members);

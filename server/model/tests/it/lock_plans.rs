@@ -21,14 +21,35 @@ fn kazoo_release_pins_the_directory() {
     assert_eq!(
         plan.steps,
         [
-            Step::Pin { path: lock.path.clone(), czxid: parent },
-            Step::Delete { path: holder.path.clone(), version: 0 }
+            Step::Pin {
+                path: lock.path.clone(),
+                czxid: parent
+            },
+            Step::Delete {
+                path: holder.path.clone(),
+                version: 0
+            }
         ]
     );
     assert_eq!(plan.confirm.expected, lock.path.name());
-    assert_eq!(codes(&plan.warnings), ["old_holder_not_told", "no_undo", "holder_unchecked"]);
-    assert_eq!(codes(&plan.effects), ["next_holder", "still_waiting", "old_release", "session_lives"]);
-    assert!(plan.effects[0].sentence.contains(&lock.waiters[0].session.unwrap().to_string()));
+    assert_eq!(
+        codes(&plan.warnings),
+        ["old_holder_not_told", "no_undo", "holder_unchecked"]
+    );
+    assert_eq!(
+        codes(&plan.effects),
+        [
+            "next_holder",
+            "still_waiting",
+            "old_release",
+            "session_lives"
+        ]
+    );
+    assert!(
+        plan.effects[0]
+            .sentence
+            .contains(&lock.waiters[0].session.unwrap().to_string())
+    );
     assert_eq!(plan.digest.len(), 64);
 }
 
@@ -47,7 +68,10 @@ fn uuid_names_need_no_pin() {
         let plan = release(&revision, holder).unwrap();
         assert_eq!(
             plan.steps,
-            [Step::Delete { path: holder.path.clone(), version: holder.version }],
+            [Step::Delete {
+                path: holder.path.clone(),
+                version: holder.version
+            }],
             "{file}"
         );
     }
@@ -58,14 +82,25 @@ fn kazoo_lease_release_touches_first() {
     let revision = fixture("kazoo-2.11-semaphore");
     let holder = &first_lock(&revision).holders[0];
     let plan = release(&revision, holder).unwrap();
-    assert!(matches!(plan.steps.as_slice(), [Step::Touch { .. }, Step::Delete { .. }]));
+    assert!(matches!(
+        plan.steps.as_slice(),
+        [Step::Touch { .. }, Step::Delete { .. }]
+    ));
 }
 
 #[test]
 fn reader_release_shows_writer_still_waiting() {
     let revision = fixture("kazoo-2.11-rwlock");
     let plan = release(&revision, &first_lock(&revision).holders[0]).unwrap();
-    assert_eq!(codes(&plan.effects), ["next_still_waits", "still_waiting", "old_release", "session_lives"]);
+    assert_eq!(
+        codes(&plan.effects),
+        [
+            "next_still_waits",
+            "still_waiting",
+            "old_release",
+            "session_lives"
+        ]
+    );
 }
 
 #[test]
@@ -77,7 +112,11 @@ fn next_reader_joins_remaining_readers() {
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000003", guid(3)), 2);
     let revision = zk.revision();
     let lock = lock_at(&revision, "/l");
-    let writer = lock.holders.iter().find(|holder| holder.name.contains("__WRIT__")).unwrap();
+    let writer = lock
+        .holders
+        .iter()
+        .find(|holder| holder.name.contains("__WRIT__"))
+        .unwrap();
     let plan = plan(&revision, "demo", &Action::Release(Target::from(writer))).unwrap();
     assert_eq!(plan.effects[0].code, "next_holder", "{:?}", plan.effects);
 }
@@ -93,7 +132,11 @@ fn waiters_pending_leases_and_inner_locks_are_refused() {
         ("kazoo-2.11-semaphore", RefusalCode::NotAllowed),
     ] {
         let revision = fixture(file);
-        assert_eq!(release(&revision, &first_lock(&revision).waiters[0]), Err(code), "{file}");
+        assert_eq!(
+            release(&revision, &first_lock(&revision).waiters[0]),
+            Err(code),
+            "{file}"
+        );
     }
     let revision = fixture("curator-5.7-semaphore");
     let inner = first_lock(&revision).waiters.pop().unwrap();
@@ -134,16 +177,26 @@ fn digest_ignores_effects_and_warnings() {
     let after = plan(&revision, "demo", &before.action).unwrap();
     assert_ne!(before.effects, after.effects);
     assert_eq!(before.digest, after.digest);
-    assert_ne!(before.digest, plan(&revision, "other", &before.action).unwrap().digest);
+    assert_ne!(
+        before.digest,
+        plan(&revision, "other", &before.action).unwrap().digest
+    );
 }
 
 #[test]
 fn likely_lock_is_not_released() {
-    for file in ["rust-zookeeper-client-shared", "rust-zookeeper-client-custom"] {
+    for file in [
+        "rust-zookeeper-client-shared",
+        "rust-zookeeper-client-custom",
+    ] {
         let revision = fixture(file);
         let lock = first_lock(&revision);
         if lock.confidence == Confidence::Likely {
-            assert_eq!(release(&revision, &lock.holders[0]), Err(RefusalCode::NotAllowed), "{file}");
+            assert_eq!(
+                release(&revision, &lock.holders[0]),
+                Err(RefusalCode::NotAllowed),
+                "{file}"
+            );
         }
     }
     let revision = fixture("rust-zookeeper-client-shared");

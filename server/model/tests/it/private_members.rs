@@ -4,7 +4,9 @@ use zooscope_model::{Record, Revision, Tree};
 use zooscope_protocol::{Action, Lock, Member, RefusalCode, Severity, Timestamp, ZnodePath};
 
 use crate::fixture::{Fixture, fixture};
-use crate::support::{all_locks, all_queues, at, findings, live_revision, lock_at, try_plan, with_tree};
+use crate::support::{
+    all_locks, all_queues, at, findings, live_revision, lock_at, try_plan, with_tree,
+};
 use crate::test_tree::TestTree;
 
 /// The tree with only the names of these znodes, and perhaps their owners.
@@ -22,13 +24,17 @@ fn with_private(tree: &Tree, paths: &[ZnodePath], has_owners: bool, now: Timesta
 
 /// The same revision, if the console may read only the directories.
 fn with_private_leaves(revision: &Revision, has_owners: bool) -> Revision {
-    let is_member =
-        |path: &ZnodePath| path.name().len() >= 32 || path.name().ends_with(|c: char| c.is_ascii_digit());
+    let is_member = |path: &ZnodePath| {
+        path.name().len() >= 32 || path.name().ends_with(|c: char| c.is_ascii_digit())
+    };
     let leaves = revision.tree.walk().filter(|(path, znode)| {
         znode.child_count() == 0 && (znode.stat().owner().is_some() || is_member(path))
     });
     let leaves: Vec<_> = leaves.map(|(path, _)| path).collect();
-    live_revision(with_private(&revision.tree, &leaves, has_owners, revision.at), revision.at)
+    live_revision(
+        with_private(&revision.tree, &leaves, has_owners, revision.at),
+        revision.at,
+    )
 }
 
 /// The holders by name, and the waiters in their order.
@@ -46,8 +52,12 @@ fn contenders(lock: &Lock) -> (Vec<&str>, Vec<&str>) {
 }
 
 fn warnings(revision: &Revision) -> Vec<(String, Option<ZnodePath>)> {
-    let serious = findings(revision).into_iter().filter(|finding| finding.severity >= Severity::Warn);
-    serious.map(|finding| (finding.code, finding.about.path().cloned())).collect()
+    let serious = findings(revision)
+        .into_iter()
+        .filter(|finding| finding.severity >= Severity::Warn);
+    serious
+        .map(|finding| (finding.code, finding.about.path().cloned()))
+        .collect()
 }
 
 #[test]
@@ -59,10 +69,22 @@ fn recorded_locks_keep_their_holders_and_order() {
             let private = all_locks(&with_private_leaves(&readable, has_owners));
             for lock in all_locks(&readable) {
                 let found = private.iter().find(|other| other.path == lock.path);
-                let is_numbered = lock.holders.first().is_some_and(|holder| holder.sequence.is_some());
-                assert!(found.is_some() || !is_numbered, "{name}: {} is gone", lock.path);
+                let is_numbered = lock
+                    .holders
+                    .first()
+                    .is_some_and(|holder| holder.sequence.is_some());
+                assert!(
+                    found.is_some() || !is_numbered,
+                    "{name}: {} is gone",
+                    lock.path
+                );
                 if let Some(found) = found {
-                    assert_eq!(contenders(found), contenders(&lock), "{name}: {}", lock.path);
+                    assert_eq!(
+                        contenders(found),
+                        contenders(&lock),
+                        "{name}: {}",
+                        lock.path
+                    );
                     compared += 1;
                 }
             }
@@ -92,8 +114,10 @@ fn private_claims_are_not_items() {
     tree.ephemeral("/q/taken/entry-100-0000000000", 7);
 
     let queues = all_queues(&with_private_leaves(&tree.revision(), false));
-    let found: Vec<_> =
-        queues.iter().map(|queue| (queue.path.as_str(), queue.depth, queue.in_flight)).collect();
+    let found: Vec<_> = queues
+        .iter()
+        .map(|queue| (queue.path.as_str(), queue.depth, queue.in_flight))
+        .collect();
     assert_eq!(found, [("/q", 2, Some(1))]);
 }
 
@@ -106,7 +130,10 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
         let before = tree.revision();
 
         tree.tree.remove(&at(directory));
-        tree.tree.put(&at(directory), Record::private(&at(directory), None, tree.now()));
+        tree.tree.put(
+            &at(directory),
+            Record::private(&at(directory), None, tree.now()),
+        );
         let locks = all_locks(&tree.after(&before));
         assert!(
             matches!(&locks[..], [other] if !directory.starts_with(other.path.as_str())),
@@ -124,14 +151,23 @@ fn holder_that_becomes_private_keeps_its_tenure() {
     let path = at(&tree.nth_child("/my-lock", 0));
 
     let earlier = tree.tree.get(&path).unwrap().record().clone();
-    tree.tree.put(&path, Record::private(&path, Some(&earlier), Timestamp(i64::MAX)));
+    tree.tree.put(
+        &path,
+        Record::private(&path, Some(&earlier), Timestamp(i64::MAX)),
+    );
     let after = with_tree(&before, tree.tree.clone());
 
     let (old, new) = (lock_at(&before, "/my-lock"), lock_at(&after, "/my-lock"));
-    assert_eq!((new.held_since, new.holders[0].session), (old.held_since, old.holders[0].session));
+    assert_eq!(
+        (new.held_since, new.holders[0].session),
+        (old.held_since, old.holders[0].session)
+    );
     assert!(!new.holders[0].has_stat());
     let release = Action::Release((&new.holders[0]).into());
-    assert_eq!(try_plan(&after, &release).map(drop), Err(RefusalCode::NoAuth));
+    assert_eq!(
+        try_plan(&after, &release).map(drop),
+        Err(RefusalCode::NoAuth)
+    );
 }
 
 #[test]
@@ -140,6 +176,12 @@ fn reusable_name_keeps_nothing_of_an_earlier_znode() {
     for path in ["/controller", "/q/taken/entry-100-0000000000"] {
         tree.ephemeral(path, 7);
         let earlier = tree.tree.get(&at(path)).unwrap().record();
-        assert_eq!(Record::private(&at(path), Some(earlier), tree.now()).stat.owner(), None, "{path}");
+        assert_eq!(
+            Record::private(&at(path), Some(earlier), tree.now())
+                .stat
+                .owner(),
+            None,
+            "{path}"
+        );
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use zooscope_model::{Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, view_content, views};
+use zooscope_model::{
+    Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, view_content, views,
+};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::znode::ChildSort;
@@ -110,7 +112,16 @@ fn name() -> impl Strategy<Value = String> {
             hex,
         ])
     });
-    let directory = select(vec!["leases", "locks", "entries", "taken", "s", "s-__lock__", "s-locks", "a"]);
+    let directory = select(vec![
+        "leases",
+        "locks",
+        "entries",
+        "taken",
+        "s",
+        "s-__lock__",
+        "s-locks",
+        "a",
+    ]);
     let single = select(&FIXED_NAMES);
     prop_oneof![6 => numbered, 3 => directory.prop_map(str::to_owned), 2 => single.prop_map(str::to_owned), 1 => "[a-z!~é]{1,3}"]
 }
@@ -132,8 +143,11 @@ pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
         "leader-lock",
     ]);
     (vec(directories, 0..3), name()).prop_map(|(directories, name)| {
-        let text: String =
-            directories.iter().chain([&name.as_str()]).map(|segment| format!("/{segment}")).collect();
+        let text: String = directories
+            .iter()
+            .chain([&name.as_str()])
+            .map(|segment| format!("/{segment}"))
+            .collect();
         at(&text)
     })
 }
@@ -200,20 +214,34 @@ pub(crate) fn assert_totals(znode: &Znode) {
         descendants += child.descendants() + 1;
         bytes += child.subtree_bytes();
     }
-    assert_eq!((znode.descendants(), znode.subtree_bytes()), (descendants, bytes));
+    assert_eq!(
+        (znode.descendants(), znode.subtree_bytes()),
+        (descendants, bytes)
+    );
 }
 
 pub(crate) fn assert_counts_match_members(revision: &Revision) {
     for path in views::lock_paths(revision, "", LockSort::Path) {
         let lock = views::lock(revision, &path, usize::MAX).unwrap();
-        assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {path}");
-        assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {path}");
+        assert_eq!(
+            lock.held_by as usize,
+            lock.holders.len(),
+            "holders of {path}"
+        );
+        assert_eq!(
+            lock.blocked as usize,
+            lock.waiters.len(),
+            "waiters of {path}"
+        );
     }
     for path in views::queue_paths(revision, "", QueueSort::Path) {
         let queue = views::queue(revision, &path).unwrap();
         let items = views::items(revision, &path, 0, usize::MAX).unwrap();
         assert_eq!(queue.depth as usize, items.len(), "items of {path}");
-        assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{path}");
+        assert!(
+            items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()),
+            "{path}"
+        );
     }
 }
 
@@ -222,10 +250,22 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
     vec![
         View::Status,
         View::Overview,
-        View::Locks { query: query(), sort: LockSort::Blocked, limit: 50 },
-        View::Queues { query: query(), sort: QueueSort::Oldest, limit: 50 },
+        View::Locks {
+            query: query(),
+            sort: LockSort::Blocked,
+            limit: 50,
+        },
+        View::Queues {
+            query: query(),
+            sort: QueueSort::Oldest,
+            limit: 50,
+        },
         View::Lock { path: path.clone() },
-        View::Queue { path: path.clone(), start: 0, limit: 50 },
+        View::Queue {
+            path: path.clone(),
+            start: 0,
+            limit: 50,
+        },
         View::Children(ChildRange::first(path.clone(), 50)),
         View::Children(ChildRange {
             sort: ChildSort::Size,
@@ -234,30 +274,55 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
             ..ChildRange::first(path.clone(), 2)
         }),
         View::Node { path: path.clone() },
-        View::Sessions { query: query(), limit: 50 },
-        View::Sessions { query: "s".to_owned(), limit: 2 },
-        View::Session { session: SessionId(1) },
+        View::Sessions {
+            query: query(),
+            limit: 50,
+        },
+        View::Sessions {
+            query: "s".to_owned(),
+            limit: 2,
+        },
+        View::Session {
+            session: SessionId(1),
+        },
         View::Waits,
-        View::Findings { code: None, limit: 50 },
+        View::Findings {
+            code: None,
+            limit: 50,
+        },
     ]
 }
 
 /// Whether sessions are deadlocked, by simple elimination: those that can continue are removed until none can.
 fn has_deadlock(revision: &Revision) -> bool {
     let locks = all_locks(revision);
-    let sessions =
-        |members: &[Member]| members.iter().filter_map(|member| member.session).collect::<BTreeSet<_>>();
-    let mut stuck: BTreeSet<SessionId> = locks.iter().flat_map(|lock| sessions(&lock.waiters)).collect();
+    let sessions = |members: &[Member]| {
+        members
+            .iter()
+            .filter_map(|member| member.session)
+            .collect::<BTreeSet<_>>()
+    };
+    let mut stuck: BTreeSet<SessionId> = locks
+        .iter()
+        .flat_map(|lock| sessions(&lock.waiters))
+        .collect();
     loop {
         let blocked = |session: &SessionId| {
-            locks.iter().filter(|lock| sessions(&lock.waiters).contains(session)).any(|lock| {
-                let holders = sessions(&lock.holders);
-                if lock.kind == LockKind::Semaphore {
-                    !holders.is_empty() && !holders.contains(session) && holders.is_subset(&stuck)
-                } else {
-                    holders.iter().any(|holder| holder != session && stuck.contains(holder))
-                }
-            })
+            locks
+                .iter()
+                .filter(|lock| sessions(&lock.waiters).contains(session))
+                .any(|lock| {
+                    let holders = sessions(&lock.holders);
+                    if lock.kind == LockKind::Semaphore {
+                        !holders.is_empty()
+                            && !holders.contains(session)
+                            && holders.is_subset(&stuck)
+                    } else {
+                        holders
+                            .iter()
+                            .any(|holder| holder != session && stuck.contains(holder))
+                    }
+                })
         };
         let left: BTreeSet<SessionId> = stuck.iter().copied().filter(blocked).collect();
         if left.len() == stuck.len() {

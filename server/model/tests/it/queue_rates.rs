@@ -87,7 +87,8 @@ const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 /// Checks that a change takes about as long with many members as with few.
 fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
     // Another program may use the processor during a whole attempt.
-    let ratios = (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
+    let ratios =
+        (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
     let best = ratios.fold(f64::INFINITY, f64::min);
     assert!(
         best < f64::from(MAX_RATIO),
@@ -98,7 +99,13 @@ fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, Test
 #[test]
 fn change_costs_the_same_in_long_queues() {
     let queue = |members| with_members(members, |number| format!("/q/entry-100-{number:010}"), 0);
-    let lock = |members| with_members(members, |number| format!("/l/{}__lock__{number:010}", hex(number)), 1);
+    let lock = |members| {
+        with_members(
+            members,
+            |number| format!("/l/{}__lock__{number:010}", hex(number)),
+            1,
+        )
+    };
     check_ratio("a queue", &queue(100), &queue(100_000));
     check_ratio("a lock", &lock(100), &lock(100_000));
 }
@@ -107,22 +114,45 @@ fn change_costs_the_same_in_long_queues() {
 fn change_costs_the_same_in_long_declared_queues() {
     let semaphore = Declaration {
         capacity: Some(3),
-        ..declaration("slots", "/**/slots", DeclaredKind::Semaphore, r"s-(?<sequence>\d+)")
+        ..declaration(
+            "slots",
+            "/**/slots",
+            DeclaredKind::Semaphore,
+            r"s-(?<sequence>\d+)",
+        )
     };
-    let ranked =
-        declaration("ranked", "/*/ranked", DeclaredKind::PriorityQueue, r"(?<priority>\d)-(?<sequence>\d+)");
+    let ranked = declaration(
+        "ranked",
+        "/*/ranked",
+        DeclaredKind::PriorityQueue,
+        r"(?<priority>\d)-(?<sequence>\d+)",
+    );
     let all = declarations([semaphore, ranked]);
     let declared = |(now, zk): (Revision, TestTree)| {
         let now = now.with_declarations(all.clone(), now.at);
         (now, zk)
     };
-    let slots = |members| declared(with_members(members, |number| format!("/a/slots/s-{number:010}"), 1));
+    let slots = |members| {
+        declared(with_members(
+            members,
+            |number| format!("/a/slots/s-{number:010}"),
+            1,
+        ))
+    };
     let items = |members| {
-        declared(with_members(members, |number| format!("/a/ranked/{}-{number:010}", number % 10), 0))
+        declared(with_members(
+            members,
+            |number| format!("/a/ranked/{}-{number:010}", number % 10),
+            0,
+        ))
     };
     let (few, many) = (slots(100), slots(100_000));
     let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
-    assert_eq!((lock.held_by, lock.blocked), (3, 99_997), "the declaration is used");
+    assert_eq!(
+        (lock.held_by, lock.blocked),
+        (3, 99_997),
+        "the declaration is used"
+    );
     check_ratio("a declared semaphore", &few, &many);
     check_ratio("a declared queue", &items(100), &items(100_000));
 }

@@ -11,7 +11,9 @@ use zooscope_model::{
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath};
+use zooscope_protocol::{
+    Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath,
+};
 
 use crate::fixture::{Fixture, fixture};
 use crate::restricted::NameRules;
@@ -23,7 +25,12 @@ type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 /// Checks that each znode is recorded as it was before, and updates it.
 fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
     for change in changes.znodes {
-        assert_eq!(znodes.get(&change.path), change.before.as_ref(), "{}", change.path);
+        assert_eq!(
+            znodes.get(&change.path),
+            change.before.as_ref(),
+            "{}",
+            change.path
+        );
         match change.after {
             Some(znode) => drop(znodes.insert(change.path, znode)),
             None => drop(znodes.remove(&change.path)),
@@ -39,7 +46,11 @@ fn recorded_znodes(revision: &Revision) -> Znodes {
 
 fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
     let declarations = live.declarations().clone();
-    let moment = RecordedMoment { declarations, znodes: znodes.clone(), ..RecordedMoment::default() };
+    let moment = RecordedMoment {
+        declarations,
+        znodes: znodes.clone(),
+        ..RecordedMoment::default()
+    };
     Revision::recorded(live.info.clone(), live.at, moment)
 }
 
@@ -47,15 +58,28 @@ fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
     let rebuilt = rebuild(live, znodes);
     let query = String::new;
     let mut all = vec![
-        View::Locks { query: query(), sort: LockSort::Blocked, limit: 1_000 },
+        View::Locks {
+            query: query(),
+            sort: LockSort::Blocked,
+            limit: 1_000,
+        },
         View::Waits,
-        View::Sessions { query: query(), limit: 1_000 },
+        View::Sessions {
+            query: query(),
+            limit: 1_000,
+        },
     ];
-    all.extend((1..5).map(|session| View::Session { session: SessionId(session) }));
+    all.extend((1..5).map(|session| View::Session {
+        session: SessionId(session),
+    }));
     let paths = views::lock_paths(live, "", LockSort::Path);
     all.extend(paths.into_iter().map(|path| View::Lock { path }));
     for view in all {
-        assert_eq!(view_content(&rebuilt, &view), view_content(live, &view), "{label}: {view:?}");
+        assert_eq!(
+            view_content(&rebuilt, &view),
+            view_content(live, &view),
+            "{label}: {view:?}"
+        );
     }
 }
 
@@ -120,9 +144,12 @@ impl Clients {
     fn create(&mut self, path: &str, session: i64) {
         self.created += 1;
         let n = self.created;
-        let path = path.replace("{n}", &format!("{n:010}")).replace("{hex}", &hex(n));
+        let path = path
+            .replace("{n}", &format!("{n:010}"))
+            .replace("{hex}", &hex(n));
         let path = path.replace("{guid}", &guid(n));
-        self.zk.create(&path, session, format!("client {session}").as_bytes());
+        self.zk
+            .create(&path, session, format!("client {session}").as_bytes());
         self.znodes.push((path, session));
     }
 
@@ -140,8 +167,10 @@ impl Clients {
                 self.zk.delete(&path);
             }
             Step::EndSession(ended) => {
-                let (own, others): (Vec<_>, Vec<_>) =
-                    self.znodes.drain(..).partition(|(_, session)| *session == ended);
+                let (own, others): (Vec<_>, Vec<_>) = self
+                    .znodes
+                    .drain(..)
+                    .partition(|(_, session)| *session == ended);
                 self.znodes = others;
                 own.iter().for_each(|(path, _)| self.zk.delete(path));
             }
@@ -182,7 +211,11 @@ fn acquired_after_first(zk: &mut TestTree, first: &str) -> Vec<String> {
     let before = zk.revision();
     zk.delete(first);
     let changes = RecordedChanges::between(&before, &zk.after(&before));
-    changes.acquired.iter().map(|path| path.name().to_owned()).collect()
+    changes
+        .acquired
+        .iter()
+        .map(|path| path.name().to_owned())
+        .collect()
 }
 
 #[test]
@@ -193,11 +226,24 @@ fn next_contenders_acquire_when_holder_leaves() {
         let number = u32::try_from(number).unwrap();
         zk.ephemeral(&format!("/l/{}", name(kind, number)), i64::from(number) + 1);
     }
-    assert_eq!(RecordedChanges::all(&zk.revision()).acquired.len(), 1, "only the writer holds");
+    assert_eq!(
+        RecordedChanges::all(&zk.revision()).acquired.len(),
+        1,
+        "only the writer holds"
+    );
     let readers = [name("rlock", 1), name("rlock", 2)];
-    assert_eq!(acquired_after_first(&mut zk, &format!("/l/{}", name("lock", 0))), readers);
-    assert!(acquired_after_first(&mut zk, &format!("/l/{}", readers[0])).is_empty(), "another reader holds");
-    assert_eq!(acquired_after_first(&mut zk, &format!("/l/{}", readers[1])), [name("lock", 3)]);
+    assert_eq!(
+        acquired_after_first(&mut zk, &format!("/l/{}", name("lock", 0))),
+        readers
+    );
+    assert!(
+        acquired_after_first(&mut zk, &format!("/l/{}", readers[0])).is_empty(),
+        "another reader holds"
+    );
+    assert_eq!(
+        acquired_after_first(&mut zk, &format!("/l/{}", readers[1])),
+        [name("lock", 3)]
+    );
 }
 
 #[test]
@@ -205,7 +251,12 @@ fn declared_lock_is_recorded_with_its_declaration() {
     let mut zk = TestTree::default();
     zk.ephemeral("/jobs/b-7", 1);
     zk.ephemeral("/jobs/a-9", 2);
-    let mutex = declaration("jobs", "/jobs", DeclaredKind::Mutex, "[a-z]-(?<sequence>[0-9]+)");
+    let mutex = declaration(
+        "jobs",
+        "/jobs",
+        DeclaredKind::Mutex,
+        "[a-z]-(?<sequence>[0-9]+)",
+    );
     let live = zk.revision();
     let live = live.with_declarations(declarations([mutex]), live.at);
     assert_eq!(lock_at(&live, "/jobs").holders[0].name, "b-7");
@@ -216,7 +267,10 @@ fn declared_lock_is_recorded_with_its_declaration() {
 fn lock_recognised_by_watches_is_recorded() {
     let mut zk = TestTree::default();
     let members = [1, 2].map(|number| format!("/workers/host-{number}:{number:010}"));
-    members.iter().zip([1, 2]).for_each(|(path, session)| zk.ephemeral(path, session));
+    members
+        .iter()
+        .zip([1, 2])
+        .for_each(|(path, session)| zk.ephemeral(path, session));
     let before = zk.revision();
     let mut znodes = recorded_znodes(&before);
     let report = watches(&before, "/workers", 1, &[(&members[0], &[2])]);
@@ -231,21 +285,47 @@ fn lock_recognised_by_watches_is_recorded() {
 fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
         let subject = FindingSubject::Queue(at(queue));
-        Finding::new("no_consumer", Severity::Warn, subject, "Nobody takes it.".to_owned(), Vec::new())
+        Finding::new(
+            "no_consumer",
+            Severity::Warn,
+            subject,
+            "Nobody takes it.".to_owned(),
+            Vec::new(),
+        )
     };
-    let queue =
-        |path: &str| Queue { path: at(path), depth: 3, findings: vec![finding(path)], ..Queue::default() };
-    let moment =
-        RecordedMoment { queues: vec![queue("/a/jobs"), queue("/b/jobs")], ..RecordedMoment::default() };
+    let queue = |path: &str| Queue {
+        path: at(path),
+        depth: 3,
+        findings: vec![finding(path)],
+        ..Queue::default()
+    };
+    let moment = RecordedMoment {
+        queues: vec![queue("/a/jobs"), queue("/b/jobs")],
+        ..RecordedMoment::default()
+    };
     let live = TestTree::default().revision();
     let rebuilt = Arc::new(Revision::recorded(live.info.clone(), live.at, moment));
-    let Content::Overview(overview) = view_content(&rebuilt, &View::Overview) else { panic!("{rebuilt:?}") };
-    assert_eq!((overview.queues, overview.items, overview.findings.len()), (2, 6, 2));
+    let Content::Overview(overview) = view_content(&rebuilt, &View::Overview) else {
+        panic!("{rebuilt:?}")
+    };
+    assert_eq!(
+        (overview.queues, overview.items, overview.findings.len()),
+        (2, 6, 2)
+    );
 
-    let rules = SubtreeRules { hides: "a", is_below: false };
+    let rules = SubtreeRules {
+        hides: "a",
+        is_below: false,
+    };
     let restricted = Revision::restricted(&rebuilt, &rules, None);
-    assert_eq!(views::queue_paths(&restricted, "", QueueSort::Path), [at("/b/jobs")]);
-    let rules = NameRules { masked: "a", ..NameRules::default() };
+    assert_eq!(
+        views::queue_paths(&restricted, "", QueueSort::Path),
+        [at("/b/jobs")]
+    );
+    let rules = NameRules {
+        masked: "a",
+        ..NameRules::default()
+    };
     let masked = Revision::restricted(&rebuilt, &rules, None);
     assert_eq!(views::queue_paths(&masked, "", QueueSort::Path).len(), 2);
 }

@@ -7,22 +7,29 @@ use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{
-    Action, ClientInfo, Confidence, LockKind, MemberState, Plan, Refusal, RefusalCode, SessionId, Step,
-    Timestamp, ZnodePath,
+    Action, ClientInfo, Confidence, LockKind, MemberState, Plan, Refusal, RefusalCode, SessionId,
+    Step, Timestamp, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
-    after_seconds, assert_contains, at, client_report, codes, first_lock, incomplete, target, watches,
-    with_report, with_same_reports,
+    after_seconds, assert_contains, at, client_report, codes, first_lock, incomplete, target,
+    watches, with_report, with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
 pub(crate) fn remedy(revision: &Revision, lock: &ZnodePath, kind: RemedyKind) -> Remedy {
     let remedies = views::remedies(revision, lock).0.swap_remove(0).remedies;
     let kinds: Vec<RemedyKind> = remedies.iter().map(|remedy| remedy.kind).collect();
-    assert_eq!(kinds, [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release], "the gentlest first");
-    remedies.into_iter().find(|remedy| remedy.kind == kind).unwrap()
+    assert_eq!(
+        kinds,
+        [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
+        "the gentlest first"
+    );
+    remedies
+        .into_iter()
+        .find(|remedy| remedy.kind == kind)
+        .unwrap()
 }
 
 pub(crate) fn release(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
@@ -34,7 +41,13 @@ fn cure(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
 }
 
 pub(crate) fn evict(revision: &Revision, session: i64) -> Result<Plan, Refusal> {
-    plan(revision, "c", &Action::Evict(SessionTarget { session: SessionId(session) }))
+    plan(
+        revision,
+        "c",
+        &Action::Evict(SessionTarget {
+            session: SessionId(session),
+        }),
+    )
 }
 
 #[test]
@@ -45,23 +58,50 @@ fn only_listening_holders_are_asked_to_release() {
     let own = holder.session.unwrap().0;
     // No server reported its watches.
     let revoke = remedy(&revision, path, RemedyKind::Revoke);
-    assert!(revoke.offered && revoke.why.contains("do not report their watches"), "{revoke:?}");
+    assert!(
+        revoke.offered && revoke.why.contains("do not report their watches"),
+        "{revoke:?}"
+    );
 
     let watched_by = |sessions: &[i64]| {
-        with_report(&revision, watches(&revision, path.as_str(), 5, &[(holder.path.as_str(), sessions)]))
+        with_report(
+            &revision,
+            watches(
+                &revision,
+                path.as_str(),
+                5,
+                &[(holder.path.as_str(), sessions)],
+            ),
+        )
     };
     let listening = watched_by(&[own, 7]);
     let revoke = remedy(&listening, path, RemedyKind::Revoke);
-    assert!(revoke.offered && !revoke.why.contains("cannot tell"), "{revoke:?}");
+    assert!(
+        revoke.offered && !revoke.why.contains("cannot tell"),
+        "{revoke:?}"
+    );
     let planned = plan(&listening, "c", &Action::Revoke(revoke.target.unwrap())).unwrap();
-    assert_eq!(planned.steps, [Step::RequestRelease { path: holder.path.clone(), version: 0 }]);
+    assert_eq!(
+        planned.steps,
+        [Step::RequestRelease {
+            path: holder.path.clone(),
+            version: 0
+        }]
+    );
     assert_eq!(codes(&planned.warnings), [""; 0]);
     assert_eq!(codes(&planned.effects), ["asked", "watched_for"]);
     assert_eq!(planned.confirm.expected, path.name());
-    assert_eq!(planned.deleted_znodes().count(), 0, "a request deletes nothing");
+    assert_eq!(
+        planned.deleted_znodes().count(),
+        0,
+        "a request deletes nothing"
+    );
 
     let refused = remedy(&watched_by(&[7]), path, RemedyKind::Revoke);
-    assert_eq!((refused.offered, refused.code, refused.target), (false, Some(RefusalCode::NotAllowed), None));
+    assert_eq!(
+        (refused.offered, refused.code, refused.target),
+        (false, Some(RefusalCode::NotAllowed), None)
+    );
     assert_contains(&refused.why, "does not watch its own znode");
     // Without the reports of all servers after the lock was acquired, the holder may listen.
     let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
@@ -69,7 +109,11 @@ fn only_listening_holders_are_asked_to_release() {
     let early = watches(&revision, path.as_str(), -100_000, &[]);
     assert!(remedy(&with_report(&revision, early), path, RemedyKind::Revoke).offered);
 
-    let waiter = plan(&listening, "c", &Action::Revoke(target(&listening, lock.waiters[0].path.as_str())));
+    let waiter = plan(
+        &listening,
+        "c",
+        &Action::Revoke(target(&listening, lock.waiters[0].path.as_str())),
+    );
     assert_eq!(waiter.unwrap_err().code, RefusalCode::NotHolder);
 }
 
@@ -80,7 +124,10 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     zk.create(&name(0), 1, b"__REVOKE__");
     let now = zk.revision();
     let planned = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap();
-    assert_eq!(codes(&planned.warnings), ["listener_unknown", "asked_before"]);
+    assert_eq!(
+        codes(&planned.warnings),
+        ["listener_unknown", "asked_before"]
+    );
 
     let mut zk = TestTree::default();
     zk.create(&name(0), 1, b"10.0.0.7");
@@ -107,10 +154,19 @@ fn only_curator_mutexes_can_be_revoked() {
         let revision = fixture(file);
         let lock = first_lock(&revision);
         let revoke = remedy(&revision, &lock.path, RemedyKind::Revoke);
-        assert_eq!((revoke.offered, revoke.code), (false, Some(RefusalCode::NotAllowed)), "{file}");
+        assert_eq!(
+            (revoke.offered, revoke.code),
+            (false, Some(RefusalCode::NotAllowed)),
+            "{file}"
+        );
     }
     let latch = first_lock(&fixture("curator-5.7-leader-latch")).path;
-    let why = remedy(&fixture("curator-5.7-leader-latch"), &latch, RemedyKind::Revoke).why;
+    let why = remedy(
+        &fixture("curator-5.7-leader-latch"),
+        &latch,
+        RemedyKind::Revoke,
+    )
+    .why;
     assert!(why.contains("would then never lead"), "{why}");
 }
 
@@ -121,7 +177,11 @@ fn stop_remedy_shows_client_and_ephemerals() {
     zk.ephemeral("/elsewhere/a", 1);
     let now = zk.revision();
     let stop = remedy(&now, &at("/l"), RemedyKind::Stop);
-    assert!(stop.offered && stop.why.contains("No server reports"), "{}", stop.why);
+    assert!(
+        stop.offered && stop.why.contains("No server reports"),
+        "{}",
+        stop.why
+    );
     assert_eq!((stop.ephemerals, stop.client.clone()), (2, None));
 
     let connected = ClientInfo {
@@ -132,39 +192,103 @@ fn stop_remedy_shows_client_and_ephemerals() {
         connected: Some(true),
         ..ClientInfo::default()
     };
-    let stop =
-        remedy(&with_report(&now, client_report(now.at, 1, connected.clone())), &at("/l"), RemedyKind::Stop);
-    assert_eq!((stop.client.as_deref(), stop.server.as_deref()), (Some("10.2.0.7:51234"), Some("zk1:2181")));
-    assert_eq!(stop.expires, None, "the session of a connected client does not expire");
+    let stop = remedy(
+        &with_report(&now, client_report(now.at, 1, connected.clone())),
+        &at("/l"),
+        RemedyKind::Stop,
+    );
+    assert_eq!(
+        (stop.client.as_deref(), stop.server.as_deref()),
+        (Some("10.2.0.7:51234"), Some("zk1:2181"))
+    );
+    assert_eq!(
+        stop.expires, None,
+        "the session of a connected client does not expire"
+    );
     assert_contains(&stop.why, "10.2.0.7:51234");
     assert_contains(&stop.why, "4 s");
 
-    let lost = ClientInfo { client: None, server: None, connected: Some(false), ..connected };
-    let stop =
-        remedy(&with_report(&now, client_report(now.at, 1, lost.clone())), &at("/l"), RemedyKind::Stop);
+    let lost = ClientInfo {
+        client: None,
+        server: None,
+        connected: Some(false),
+        ..connected
+    };
+    let stop = remedy(
+        &with_report(&now, client_report(now.at, 1, lost.clone())),
+        &at("/l"),
+        RemedyKind::Stop,
+    );
     assert_eq!(stop.expires, lost.expires);
     assert_contains(&stop.why, "Waiting may be enough");
 
     let revision = fixture("kazoo-2.11-lock-nonephemeral");
     let stop = remedy(&revision, &first_lock(&revision).path, RemedyKind::Stop);
-    assert_eq!((stop.offered, stop.code), (false, Some(RefusalCode::NotAllowed)));
+    assert_eq!(
+        (stop.offered, stop.code),
+        (false, Some(RefusalCode::NotAllowed))
+    );
 }
 
 #[test]
 fn release_warnings_describe_each_library() {
     for (file, reaction, late_release) in [
-        ("kazoo-2.11-lock", "(`is_acquired`)", "new holder keeps the lock"),
-        ("kazoo-2.11-election", "(`is_acquired`)", "leader's function of an Election keeps running"),
-        ("kazoo-2.11-rwlock", "(`is_acquired`)", "new holder keeps the lock"),
-        ("kazoo-2.11-semaphore", "it has its lease", "no other lease is affected"),
-        ("curator-5.7-mutex", "(`isAcquiredInThisProcess`)", "new holder keeps the lock"),
-        ("curator-5.7-rwlock", "(`isAcquiredInThisProcess`)", "new holder keeps the lock"),
-        ("curator-5.7-semaphore", "treats its lease as valid", "`Lease.getData` fails"),
-        ("curator-5.7-leader-latch", "(`hasLeadership`)", "new leader keeps leading"),
-        ("curator-5.7-leader-selector", "(`isAcquiredInThisProcess`)", "`takeLeadership`"),
+        (
+            "kazoo-2.11-lock",
+            "(`is_acquired`)",
+            "new holder keeps the lock",
+        ),
+        (
+            "kazoo-2.11-election",
+            "(`is_acquired`)",
+            "leader's function of an Election keeps running",
+        ),
+        (
+            "kazoo-2.11-rwlock",
+            "(`is_acquired`)",
+            "new holder keeps the lock",
+        ),
+        (
+            "kazoo-2.11-semaphore",
+            "it has its lease",
+            "no other lease is affected",
+        ),
+        (
+            "curator-5.7-mutex",
+            "(`isAcquiredInThisProcess`)",
+            "new holder keeps the lock",
+        ),
+        (
+            "curator-5.7-rwlock",
+            "(`isAcquiredInThisProcess`)",
+            "new holder keeps the lock",
+        ),
+        (
+            "curator-5.7-semaphore",
+            "treats its lease as valid",
+            "`Lease.getData` fails",
+        ),
+        (
+            "curator-5.7-leader-latch",
+            "(`hasLeadership`)",
+            "new leader keeps leading",
+        ),
+        (
+            "curator-5.7-leader-selector",
+            "(`isAcquiredInThisProcess`)",
+            "`takeLeadership`",
+        ),
         ("go-zookeeper-lock", "as if it held", "ErrDeadlock"),
-        ("zk-recipes-write-lock", "(`isOwner`)", "new holder keeps the lock"),
-        ("rust-zookeeper-client-curator-lock", "Curator still reports", "guarded writes"),
+        (
+            "zk-recipes-write-lock",
+            "(`isOwner`)",
+            "new holder keeps the lock",
+        ),
+        (
+            "rust-zookeeper-client-curator-lock",
+            "Curator still reports",
+            "guarded writes",
+        ),
     ] {
         let revision = fixture(file);
         let holder = &first_lock(&revision).holders[0];
@@ -172,9 +296,21 @@ fn release_warnings_describe_each_library() {
         // No server reported its watches.
         let expected = ["old_holder_not_told", "no_undo", "holder_unchecked"];
         assert_eq!(codes(&planned.warnings), expected, "{file}");
-        assert!(planned.warnings[0].sentence.contains(reaction), "{file}: {}", planned.warnings[0].sentence);
-        let effect = planned.effects.iter().find(|message| message.code == "old_release").unwrap();
-        assert!(effect.sentence.contains(late_release), "{file}: {}", effect.sentence);
+        assert!(
+            planned.warnings[0].sentence.contains(reaction),
+            "{file}: {}",
+            planned.warnings[0].sentence
+        );
+        let effect = planned
+            .effects
+            .iter()
+            .find(|message| message.code == "old_release")
+            .unwrap();
+        assert!(
+            effect.sentence.contains(late_release),
+            "{file}: {}",
+            effect.sentence
+        );
     }
 }
 
@@ -182,7 +318,10 @@ fn release_warnings_describe_each_library() {
 fn non_holders_are_refused_with_reason() {
     let refused = |file: &str, path: &str| {
         let revision = fixture(file);
-        release(&revision, path).map(|plan| plan.steps).unwrap_err().detail
+        release(&revision, path)
+            .map(|plan| plan.steps)
+            .unwrap_err()
+            .detail
     };
     let waiter = |file: &str| {
         let revision = fixture(file);
@@ -194,18 +333,42 @@ fn non_holders_are_refused_with_reason() {
         (waiter("zk-recipes-write-lock"), "hangs forever"),
         (waiter("kazoo-2.11-lock"), "queues again at the tail"),
         (waiter("curator-5.7-mutex"), "retry policy"),
-        (waiter("curator-5.7-leader-latch"), "joins again at the tail"),
+        (
+            waiter("curator-5.7-leader-latch"),
+            "joins again at the tail",
+        ),
         (waiter("zk-recipes-election"), "never leads"),
         (waiter("kazoo-2.11-semaphore"), "inner lock"),
         (
-            refused("kazoo-2.11-double-barrier-ready", "/r/kazoo-2.11/double-barrier/ready"),
+            refused(
+                "kazoo-2.11-double-barrier-ready",
+                "/r/kazoo-2.11/double-barrier/ready",
+            ),
             "shows the participants",
         ),
-        (refused("curator-5.7-semaphore-wedged", "/r/curator-5.7/wedge/leases"), "directory"),
-        (refused("curator-5.7-semaphore-wedged", "/r/curator-5.7/wedge/locks"), "directory"),
-        (refused("kazoo-2.11-lock", "/r/kazoo-2.11/lock"), "directory"),
-        (refused("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue/taken"), "directory"),
-        (refused("curator-5.7-group-member", "/r/curator-5.7/group/member-A"), "create it again"),
+        (
+            refused(
+                "curator-5.7-semaphore-wedged",
+                "/r/curator-5.7/wedge/leases",
+            ),
+            "directory",
+        ),
+        (
+            refused("curator-5.7-semaphore-wedged", "/r/curator-5.7/wedge/locks"),
+            "directory",
+        ),
+        (
+            refused("kazoo-2.11-lock", "/r/kazoo-2.11/lock"),
+            "directory",
+        ),
+        (
+            refused("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue/taken"),
+            "directory",
+        ),
+        (
+            refused("curator-5.7-group-member", "/r/curator-5.7/group/member-A"),
+            "create it again",
+        ),
     ] {
         assert!(detail.contains(expected), "{expected}: {detail}");
     }
@@ -217,7 +380,10 @@ fn non_holders_are_refused_with_reason() {
     let holder = views::lock(&now, &at("/l"), 1).unwrap().holders.remove(0);
     let detail = release(&now, holder.path.as_str()).unwrap_err().detail;
     assert!(detail.contains("`0-note` is in this lock"), "{detail}");
-    assert_eq!(release(&now, "/l/0-note").unwrap_err().code, RefusalCode::NoLock);
+    assert_eq!(
+        release(&now, "/l/0-note").unwrap_err().code,
+        RefusalCode::NoLock
+    );
 }
 
 #[test]
@@ -228,9 +394,13 @@ fn likely_and_system_locks_have_no_remedies() {
             let lock = views::lock(&revision, &path, usize::MAX).unwrap();
             let (remedies, cures) = views::remedies(&revision, &path);
             assert_eq!(cures, [], "{file}: no lock is blocked");
-            let holders: BTreeSet<&ZnodePath> = lock.holders.iter().map(|holder| &holder.path).collect();
+            let holders: BTreeSet<&ZnodePath> =
+                lock.holders.iter().map(|holder| &holder.path).collect();
             assert_eq!(
-                remedies.iter().map(|holder| &holder.path).collect::<BTreeSet<_>>(),
+                remedies
+                    .iter()
+                    .map(|holder| &holder.path)
+                    .collect::<BTreeSet<_>>(),
                 holders,
                 "{file}"
             );
@@ -238,13 +408,20 @@ fn likely_and_system_locks_have_no_remedies() {
                 || lock.hands_off.is_some()
                 || lock.kind == LockKind::Group;
             for remedy in remedies.iter().flat_map(|holder| &holder.remedies) {
-                assert!(remedy.why.ends_with('.') || !remedy.offered, "{file}: {}", remedy.why);
+                assert!(
+                    remedy.why.ends_with('.') || !remedy.offered,
+                    "{file}: {}",
+                    remedy.why
+                );
                 assert_eq!(remedy.offered, remedy.code.is_none(), "{file}");
                 if remedy.kind == RemedyKind::Release {
                     assert_eq!(remedy.offered, !is_refused, "{file} {path}: {}", remedy.why);
                     assert_eq!(remedy.target.is_some(), remedy.offered);
                 }
-                assert!(remedy.kind != RemedyKind::Revoke || !is_refused || !remedy.offered, "{file}");
+                assert!(
+                    remedy.kind != RemedyKind::Revoke || !is_refused || !remedy.offered,
+                    "{file}"
+                );
             }
         }
     }
@@ -263,22 +440,56 @@ fn evict_releases_all_locks_of_session() {
     let now = zk.revision();
     let planned = evict(&now, 1).unwrap();
     assert_eq!(planned.subject, at("/a/four"));
-    let locks: BTreeSet<_> = planned.deleted_znodes().map(|znode| znode.path.parent().unwrap()).collect();
-    assert_eq!(locks, BTreeSet::from(["/a/one", "/a/two", "/a/three", "/a/four"].map(at)));
-    assert_eq!(planned.deleted_znodes().count(), 5, "two leases, and only the first contender of `three`");
-    assert!(planned.identities.iter().all(|znode| znode.session == Some(SessionId(1))));
-    let pins = planned.steps.iter().filter(|step| matches!(step, Step::Pin { .. })).count();
-    let touches = planned.steps.iter().filter(|step| matches!(step, Step::Touch { .. })).count();
+    let locks: BTreeSet<_> = planned
+        .deleted_znodes()
+        .map(|znode| znode.path.parent().unwrap())
+        .collect();
+    assert_eq!(
+        locks,
+        BTreeSet::from(["/a/one", "/a/two", "/a/three", "/a/four"].map(at))
+    );
+    assert_eq!(
+        planned.deleted_znodes().count(),
+        5,
+        "two leases, and only the first contender of `three`"
+    );
+    assert!(
+        planned
+            .identities
+            .iter()
+            .all(|znode| znode.session == Some(SessionId(1)))
+    );
+    let pins = planned
+        .steps
+        .iter()
+        .filter(|step| matches!(step, Step::Pin { .. }))
+        .count();
+    let touches = planned
+        .steps
+        .iter()
+        .filter(|step| matches!(step, Step::Touch { .. }))
+        .count();
     assert_eq!((pins, touches), (2, 2));
-    let first_delete = planned.steps.iter().position(|step| matches!(step, Step::Delete { .. })).unwrap();
+    let first_delete = planned
+        .steps
+        .iter()
+        .position(|step| matches!(step, Step::Delete { .. }))
+        .unwrap();
     assert_eq!(first_delete, 4, "the pins precede the transaction");
     // A likely lock is excluded.
-    let [excluded] = planned.excluded.as_slice() else { panic!("{:?}", planned.excluded) };
-    assert_eq!((excluded.path.as_str(), excluded.code), ("/a/six/lock-0000000001", RefusalCode::NotAllowed));
+    let [excluded] = planned.excluded.as_slice() else {
+        panic!("{:?}", planned.excluded)
+    };
+    assert_eq!(
+        (excluded.path.as_str(), excluded.code),
+        ("/a/six/lock-0000000001", RefusalCode::NotAllowed)
+    );
     assert!(codes(&planned.warnings).contains(&"left_alone"));
     let next = |lock: &str| {
-        let here =
-            planned.effects.iter().filter(|message| message.sentence.starts_with(&format!("At `/a/{lock}`")));
+        let here = planned
+            .effects
+            .iter()
+            .filter(|message| message.sentence.starts_with(&format!("At `/a/{lock}`")));
         here.filter(|message| message.code != "old_release")
             .map(|message| message.code.as_str())
             .collect::<Vec<_>>()
@@ -286,11 +497,18 @@ fn evict_releases_all_locks_of_session() {
     assert_eq!(next("one"), ["next_holder"]);
     assert_eq!(next("two"), ["nobody_waits"]);
     assert_eq!(next("three"), ["next_holder", "still_waiting"]);
-    assert_eq!(next("four"), ["next_holder", "next_holder", "still_waiting"]);
+    assert_eq!(
+        next("four"),
+        ["next_holder", "next_holder", "still_waiting"]
+    );
     assert_eq!(planned.confirm.expected, SessionId(1).last8());
 
     assert_eq!(evict(&now, 9).unwrap_err().code, RefusalCode::NotHolder);
-    assert_eq!(evict(&now, 6).unwrap_err().code, RefusalCode::NotHolder, "the session only waits");
+    assert_eq!(
+        evict(&now, 6).unwrap_err().code,
+        RefusalCode::NotHolder,
+        "the session only waits"
+    );
     // The session has released a lock, so the plan differs.
     zk.delete(planned.identities[0].path.as_str());
     let after = evict(&zk.after(&now), 1).unwrap();
@@ -311,7 +529,10 @@ fn evict_beyond_one_transaction_is_refused() {
     for lock in 0..600 {
         zk.curator(&format!("/many/{lock:04}{long}"), &[1]);
     }
-    assert_eq!(evict(&zk.revision(), 1).unwrap_err().code, RefusalCode::DataTooLarge);
+    assert_eq!(
+        evict(&zk.revision(), 1).unwrap_err().code,
+        RefusalCode::DataTooLarge
+    );
 }
 
 #[test]
@@ -327,18 +548,36 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
     );
     let now = after_seconds(revision, 125);
     let (_, cures) = views::remedies(&now, &lock);
-    let [offered] = cures.as_slice() else { panic!("{cures:?}") };
+    let [offered] = cures.as_slice() else {
+        panic!("{cures:?}")
+    };
     assert!(offered.offered && offered.kind == RemedyKind::Cure);
     assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
     let planned = cure(&now, pending.path.as_str()).unwrap();
-    assert_eq!(planned.steps, [Step::Delete { path: pending.path.clone(), version: 0 }]);
+    assert_eq!(
+        planned.steps,
+        [Step::Delete {
+            path: pending.path.clone(),
+            version: 0
+        }]
+    );
     assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
     // The supposed holder may also be pending.
     let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
-    assert!(codes(&planned.warnings).contains(&"cure_first"), "{:?}", planned.warnings);
-    assert_eq!(cure(&now, holder.path.as_str()).unwrap_err().code, RefusalCode::NotAllowed);
-    assert_eq!(release(&now, pending.path.as_str()).unwrap_err().code, RefusalCode::NotHolder);
+    assert!(
+        codes(&planned.warnings).contains(&"cure_first"),
+        "{:?}",
+        planned.warnings
+    );
+    assert_eq!(
+        cure(&now, holder.path.as_str()).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
+    assert_eq!(
+        release(&now, pending.path.as_str()).unwrap_err().code,
+        RefusalCode::NotHolder
+    );
 }
 
 #[test]
@@ -351,7 +590,10 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let now = zk.revision();
     let healthy = with_same_reports(&now, "/l", &[(&reader, &[3])]);
     assert_eq!(views::remedies(&healthy, &at("/l")).1, []);
-    assert_eq!(cure(&healthy, &writer).unwrap_err().code, RefusalCode::NotAllowed);
+    assert_eq!(
+        cure(&healthy, &writer).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
 
     let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
     let found = views::findings(&stuck, Some("watches_later"), 9).rows;
@@ -363,7 +605,10 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
         matches!(planned.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
     );
     assert_eq!(codes(&planned.effects), ["reader_goes_on", "queues_again"]);
-    assert_eq!(cure(&stuck, &reader).unwrap_err().code, RefusalCode::NotAllowed);
+    assert_eq!(
+        cure(&stuck, &reader).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
     // The session may watch the writer because of its other contender.
     zk.ephemeral(&name("lock", 3), 2);
     let several = zk.after(&now);
@@ -384,7 +629,15 @@ fn readers_after_released_writer_acquire_together() {
     let planned = release(&now, &name("lock", 0)).unwrap();
     let effects = codes(&planned.effects);
     assert_eq!(effects[..3], ["next_holder"; 3]);
-    assert_eq!(effects[3..], ["more_next_holders", "still_waiting", "old_release", "session_lives"]);
+    assert_eq!(
+        effects[3..],
+        [
+            "more_next_holders",
+            "still_waiting",
+            "old_release",
+            "session_lives"
+        ]
+    );
     assert!(planned.effects[3].sentence.starts_with("2 more"));
     assert!(planned.effects[4].sentence.starts_with("1 client"));
 }

@@ -24,7 +24,11 @@ pub(crate) struct NameRules<'a> {
 impl TreeRules for NameRules<'_> {
     fn of_child(&self, name: &str) -> Option<Self> {
         let is_hidden = !self.hidden.is_empty() && name.contains(self.hidden);
-        Some(Self { is_hidden, is_masked: self.is_masked || name == self.masked, ..*self })
+        Some(Self {
+            is_hidden,
+            is_masked: self.is_masked || name == self.masked,
+            ..*self
+        })
     }
 
     fn is_hidden(&self) -> bool {
@@ -41,7 +45,11 @@ impl TreeRules for NameRules<'_> {
 }
 
 fn live(before: &Revision, tree: &Tree) -> Arc<Revision> {
-    Arc::new(before.next(tree.clone(), info(ClusterStatus::Live), Timestamp(before.at.0 + 1_000)))
+    Arc::new(before.next(
+        tree.clone(),
+        info(ClusterStatus::Live),
+        Timestamp(before.at.0 + 1_000),
+    ))
 }
 
 proptest! {
@@ -91,12 +99,26 @@ fn hidden_or_masked_holder_still_holds() {
     zk.kazoo("/l", &[1, 2, 3]);
     let full = Arc::new(zk.revision());
     let lock = lock_at(&full, "/l");
-    let rules = NameRules { hidden: &lock.holders[0].name, ..NameRules::default() };
+    let rules = NameRules {
+        hidden: &lock.holders[0].name,
+        ..NameRules::default()
+    };
     let restricted = Revision::restricted(&full, &rules, None);
     let visible = lock_at(&restricted, "/l");
-    assert_eq!((visible.holders.len(), visible.waiters.len()), (0, 2), "the second contender still waits");
+    assert_eq!(
+        (visible.holders.len(), visible.waiters.len()),
+        (0, 2),
+        "the second contender still waits"
+    );
     assert_eq!(visible.waiters[0].waits_for, None);
-    let masked = Revision::restricted(&full, &NameRules { masked: "l", ..NameRules::default() }, None);
+    let masked = Revision::restricted(
+        &full,
+        &NameRules {
+            masked: "l",
+            ..NameRules::default()
+        },
+        None,
+    );
     let masked = lock_at(&masked, "/l");
     assert_eq!(masked.holders[0].path, lock.holders[0].path);
 }
@@ -106,7 +128,10 @@ fn session_age_ignores_hidden_znodes() {
     let mut zk = TestTree::default();
     zk.ephemeral("/secret", 1);
     zk.ephemeral("/open", 1);
-    let rules = NameRules { hidden: "secret", ..NameRules::default() };
+    let rules = NameRules {
+        hidden: "secret",
+        ..NameRules::default()
+    };
     let restricted = Revision::restricted(&Arc::new(zk.revision()), &rules, None);
     assert_eq!(views::sessions(&restricted, "", 1).rows[0].since, zk.now());
 }
@@ -116,10 +141,16 @@ fn unrestricted_subtrees_are_shared() {
     let mut zk = TestTree::default();
     zk.create("/open/a", 0, b"x");
     zk.create("/secret/b", 0, b"x");
-    let rules = NameRules { hidden: "secret", ..NameRules::default() };
+    let rules = NameRules {
+        hidden: "secret",
+        ..NameRules::default()
+    };
     let visible = zk.tree.restricted(&rules, None);
     let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open")).unwrap());
     assert_eq!(child(&visible), child(&zk.tree));
-    let open = NameRules { hidden: "nothing", ..NameRules::default() };
+    let open = NameRules {
+        hidden: "nothing",
+        ..NameRules::default()
+    };
     assert!(zk.tree.restricted(&open, None).is_same(&zk.tree));
 }

@@ -60,15 +60,25 @@ fn requeued_item_is_reported_after_five_returns() {
     assert_eq!(find(&queue.now, CODE), None);
     queue.requeue(b"poison");
     let finding = expect_finding(&queue.now, CODE);
-    assert_eq!((finding.severity, &finding.members), (Severity::Warn, &vec![at(&queue.path())]));
+    assert_eq!(
+        (finding.severity, &finding.members),
+        (Severity::Warn, &vec![at(&queue.path())])
+    );
     assert_contains(&finding.sentence, "likely");
-    assert_eq!(find(&after_seconds(queue.now, 700), CODE), None, "its last return is too old");
+    assert_eq!(
+        find(&after_seconds(queue.now, 700), CODE),
+        None,
+        "its last return is too old"
+    );
 }
 
 #[test]
 fn items_with_other_or_trivial_data_do_not_return() {
-    let data: [fn(u32) -> String; 3] =
-        [|_| String::new(), |_| "ab".to_owned(), |round| format!("job {round}")];
+    let data: [fn(u32) -> String; 3] = [
+        |_| String::new(),
+        |_| "ab".to_owned(),
+        |round| format!("job {round}"),
+    ];
     for data in data {
         let mut queue = FailingQueue::new(data(0).as_bytes());
         for round in 1..20 {
@@ -81,12 +91,16 @@ fn items_with_other_or_trivial_data_do_not_return() {
 #[test]
 fn equal_items_at_the_same_time_do_not_return() {
     let mut queue = FailingQueue::new(b"heartbeat");
-    queue.zk.create("/q/queue-0000000001", 0, &framed(b"heartbeat"));
+    queue
+        .zk
+        .create("/q/queue-0000000001", 0, &framed(b"heartbeat"));
     queue.next();
     for number in 2..40 {
         queue.zk.delete(&format!("/q/queue-{:010}", number - 2));
         queue.next();
-        queue.zk.create(&format!("/q/queue-{number:010}"), 0, &framed(b"heartbeat"));
+        queue
+            .zk
+            .create(&format!("/q/queue-{number:010}"), 0, &framed(b"heartbeat"));
         queue.next();
         assert_eq!(find(&queue.now, CODE), None);
     }
@@ -111,14 +125,19 @@ fn item_is_recognised_in_a_busy_queue() {
     for round in 0..6 {
         for other in 0..50 {
             let path = format!("/q/queue-{:010}", 1_000 + round * 50 + other);
-            queue.zk.create(&path, 0, &framed(format!("job {round} {other}").as_bytes()));
+            queue
+                .zk
+                .create(&path, 0, &framed(format!("job {round} {other}").as_bytes()));
             queue.next();
             queue.zk.delete(&path);
             queue.next();
         }
         queue.requeue(b"poison");
     }
-    assert_eq!(expect_finding(&queue.now, CODE).members, [at(&queue.path())]);
+    assert_eq!(
+        expect_finding(&queue.now, CODE).members,
+        [at(&queue.path())]
+    );
 }
 
 #[test]
@@ -142,19 +161,40 @@ fn repeatedly_returned_entry_is_reported() {
     zk.ephemeral(claim, 7);
     zk.ephemeral("/q/taken/entry-100-0000000001", 8);
     now = zk.after(&now);
-    let actions = [0, 1].map(|index| Action::Requeue(Target::from(&item(&now, "/q", index)).into()));
-    assert_eq!(try_plan_following(&now, &actions[1]), Err(RefusalCode::Taken));
-    assert_eq!((is_item_free(&now, &actions[0]), is_item_free(&now, &actions[1])), (Some(false), None));
+    let actions =
+        [0, 1].map(|index| Action::Requeue(Target::from(&item(&now, "/q", index)).into()));
+    assert_eq!(
+        try_plan_following(&now, &actions[1]),
+        Err(RefusalCode::Taken)
+    );
+    assert_eq!(
+        (
+            is_item_free(&now, &actions[0]),
+            is_item_free(&now, &actions[1])
+        ),
+        (Some(false), None)
+    );
     let plan = try_plan_following(&now, &actions[0]).unwrap();
-    assert!(matches!(&plan.steps[0], Step::TryLock { path } if *path == at(claim)), "{:?}", plan.steps);
-    assert_eq!(try_plan(&now, &actions[0]), Err(RefusalCode::Taken), "without following it");
+    assert!(
+        matches!(&plan.steps[0], Step::TryLock { path } if *path == at(claim)),
+        "{:?}",
+        plan.steps
+    );
+    assert_eq!(
+        try_plan(&now, &actions[0]),
+        Err(RefusalCode::Taken),
+        "without following it"
+    );
     zk.delete(claim);
     now = zk.after(&now);
     assert_eq!(is_item_free(&now, &actions[0]), Some(true));
     // The consumer finishes the item.
     zk.delete("/q/entries/entry-100-0000000000");
     now = zk.after(&now);
-    assert_eq!((find(&now, CODE), is_item_free(&now, &actions[0])), (None, None));
+    assert_eq!(
+        (find(&now, CODE), is_item_free(&now, &actions[0])),
+        (None, None)
+    );
 }
 
 #[test]
@@ -166,31 +206,58 @@ fn action_follows_item_to_current_znode() {
     let seen = queue.target();
     let actions = [
         Action::Requeue(seen.clone().into()),
-        Action::DeadLetter(DeadLetter { target: seen.clone(), to: None }),
+        Action::DeadLetter(DeadLetter {
+            target: seen.clone(),
+            to: None,
+        }),
         Action::Delete(seen.clone()),
     ];
-    let before = actions.clone().map(|action| try_plan_following(&queue.now, &action).unwrap());
+    let before = actions
+        .clone()
+        .map(|action| try_plan_following(&queue.now, &action).unwrap());
     queue.requeue(b"poison");
     for (action, before) in actions.iter().zip(&before) {
-        assert_eq!(try_plan(&queue.now, action), Err(RefusalCode::Changed), "without following it");
+        assert_eq!(
+            try_plan(&queue.now, action),
+            Err(RefusalCode::Changed),
+            "without following it"
+        );
         let now = try_plan_following(&queue.now, action).unwrap();
-        assert_eq!(now.digest, before.digest, "the reviewed plan is still valid");
+        assert_eq!(
+            now.digest, before.digest,
+            "the reviewed plan is still valid"
+        );
         assert_eq!(now.identities[0].target(), queue.target());
-        assert!(now.deleted_znodes().any(|znode| znode.path == at(&queue.path())));
+        assert!(
+            now.deleted_znodes()
+                .any(|znode| znode.path == at(&queue.path()))
+        );
         assert!(now.follows_item_data());
     }
-    let other = Action::Requeue(Requeue { to: QueueEnd::Head, ..seen.clone().into() });
-    assert_ne!(try_plan_following(&queue.now, &other).map(|plan| plan.digest), Ok(before[0].digest.clone()));
+    let other = Action::Requeue(Requeue {
+        to: QueueEnd::Head,
+        ..seen.clone().into()
+    });
+    assert_ne!(
+        try_plan_following(&queue.now, &other).map(|plan| plan.digest),
+        Ok(before[0].digest.clone())
+    );
     // The item has no znode now.
     queue.zk.delete(&queue.path());
     queue.next();
     assert!(is_item_away(&queue.now, &actions[0]));
-    assert_eq!(try_plan_following(&queue.now, &actions[0]), Err(RefusalCode::Taken));
+    assert_eq!(
+        try_plan_following(&queue.now, &actions[0]),
+        Err(RefusalCode::Taken)
+    );
     // A new item with other data is not the same item.
     queue.number += 1;
     queue.zk.create(&queue.path(), 0, &framed(b"another"));
     queue.next();
-    assert_eq!(try_plan_following(&queue.now, &actions[0]), Err(RefusalCode::Taken));
+    assert_eq!(
+        try_plan_following(&queue.now, &actions[0]),
+        Err(RefusalCode::Taken)
+    );
     queue.now = queue.now.tick(Timestamp(queue.now.at.0 + 60_000)).unwrap();
     assert_eq!(
         try_plan_following(&queue.now, &actions[0]),
@@ -211,8 +278,16 @@ fn long_taken_item_is_reported_with_consumer() {
     assert_eq!(findings(&now), []);
     let finding = expect_finding(&after_seconds(now, 1), "taken_long");
     assert_eq!(finding.severity, Severity::Warn);
-    for part in ["entry-100-0000000029", "session 0x0000000000000007", &format!("{since:#}")] {
-        assert!(finding.sentence.contains(part), "{part}: {}", finding.sentence);
+    for part in [
+        "entry-100-0000000029",
+        "session 0x0000000000000007",
+        &format!("{since:#}"),
+    ] {
+        assert!(
+            finding.sentence.contains(part),
+            "{part}: {}",
+            finding.sentence
+        );
     }
 }
 

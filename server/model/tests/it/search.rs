@@ -16,14 +16,28 @@ use crate::test_tree::TestTree;
 type Matches = fn(&ZnodePath, &Znode) -> bool;
 
 const QUERIES: [(&str, Matches); 10] = [
-    ("VERSION", |path, znode| in_name(path, "version") || in_data(znode, "version")),
-    ("\"version: 1\" ephemeral", |_, znode| in_data(znode, "version: 1") && znode.stat().owner().is_some()),
-    ("name:lock 00", |path, znode| in_name(path, "lock") && (in_name(path, "00") || in_data(znode, "00"))),
-    (r"name:/^lock-\d+$/", |path, _| path.name().strip_prefix("lock-").is_some_and(is_number)),
-    ("path:/s/** data:1", |path, znode| path.is_within(&at("/s")) && in_data(znode, "1")),
-    ("/s path:/*/locks/*", |path, _| path.depth() == 3 && path.as_str().starts_with("/s/locks/")),
+    ("VERSION", |path, znode| {
+        in_name(path, "version") || in_data(znode, "version")
+    }),
+    ("\"version: 1\" ephemeral", |_, znode| {
+        in_data(znode, "version: 1") && znode.stat().owner().is_some()
+    }),
+    ("name:lock 00", |path, znode| {
+        in_name(path, "lock") && (in_name(path, "00") || in_data(znode, "00"))
+    }),
+    (r"name:/^lock-\d+$/", |path, _| {
+        path.name().strip_prefix("lock-").is_some_and(is_number)
+    }),
+    ("path:/s/** data:1", |path, znode| {
+        path.is_within(&at("/s")) && in_data(znode, "1")
+    }),
+    ("/s path:/*/locks/*", |path, _| {
+        path.depth() == 3 && path.as_str().starts_with("/s/locks/")
+    }),
     ("children:>0", |_, znode| znode.child_count() > 0),
-    ("below:<2 size:0", |_, znode| znode.descendants() < 2 && znode.stat().data_length == 0),
+    ("below:<2 size:0", |_, znode| {
+        znode.descendants() < 2 && znode.stat().data_length == 0
+    }),
     ("owner:0x2", |_, znode| znode.stat().ephemeral_owner == 2),
     ("older:1h", |_, _| true),
 ];
@@ -38,11 +52,17 @@ fn in_name(path: &ZnodePath, word: &str) -> bool {
 }
 
 fn in_data(znode: &Znode, word: &str) -> bool {
-    znode.readable() && String::from_utf8_lossy(znode.data()).to_lowercase().contains(word)
+    znode.readable()
+        && String::from_utf8_lossy(znode.data())
+            .to_lowercase()
+            .contains(word)
 }
 
 fn walk(tree: &Tree, matches: Matches) -> Vec<ZnodePath> {
-    tree.walk().filter(|(path, znode)| matches(path, znode)).map(|(path, _)| path).collect()
+    tree.walk()
+        .filter(|(path, znode)| matches(path, znode))
+        .map(|(path, _)| path)
+        .collect()
 }
 
 fn paths(page: &SearchPage) -> Vec<ZnodePath> {
@@ -50,7 +70,15 @@ fn paths(page: &SearchPage) -> Vec<ZnodePath> {
 }
 
 fn search_all(tree: &Tree, query: &str) -> SearchPage {
-    search(tree, &SearchQuery::parse(query).unwrap(), None, usize::MAX, NOW, || false, |_| None)
+    search(
+        tree,
+        &SearchQuery::parse(query).unwrap(),
+        None,
+        usize::MAX,
+        NOW,
+        || false,
+        |_| None,
+    )
 }
 
 proptest! {
@@ -133,9 +161,17 @@ fn excerpt_surrounds_match_in_binary_data() {
     zk.create("/app/my-size", 0, &data);
     let page = search_all(&zk.tree, "größe");
     let excerpt = page.items[0].data.as_ref().unwrap();
-    assert_eq!((excerpt.before.chars().count(), excerpt.matched.as_str()), (30, "Größe"));
+    assert_eq!(
+        (excerpt.before.chars().count(), excerpt.matched.as_str()),
+        (30, "Größe")
+    );
     assert!(excerpt.after.starts_with("=7xx"));
-    assert_eq!(format!("{}{}{}", excerpt.before, excerpt.matched, excerpt.after).chars().count(), 200);
+    assert_eq!(
+        format!("{}{}{}", excerpt.before, excerpt.matched, excerpt.after)
+            .chars()
+            .count(),
+        200
+    );
     let name = search_all(&zk.tree, "SIZE").items.remove(0).name.unwrap();
     assert_eq!([name.before, name.matched, name.after], ["my-", "size", ""]);
     assert_eq!(search_all(&zk.tree, r"/(?-u)\xff=?G/").items.len(), 1);
@@ -153,7 +189,11 @@ fn path_excludes_other_subtrees() {
         false
     };
     let page = search(&zk.tree, &query, None, usize::MAX, NOW, count, |_| None);
-    assert_eq!((page.items.len(), visited), (3, 5), "the root, /app and its children");
+    assert_eq!(
+        (page.items.len(), visited),
+        (3, 5),
+        "the root, /app and its children"
+    );
     assert_eq!(page.searched, zk.tree.len());
 }
 
@@ -161,16 +201,31 @@ fn path_excludes_other_subtrees() {
 fn large_data_is_read_only_if_it_decides() {
     let mut zk = TestTree::default();
     let large = |word: &str| [&[b'x'; 100_000][..], word.as_bytes()].concat();
-    for (path, word) in [("/config/a", "needle"), ("/config/b", "thread"), ("/needle", "thread")] {
+    for (path, word) in [
+        ("/config/a", "needle"),
+        ("/config/b", "thread"),
+        ("/needle", "thread"),
+    ] {
         zk.create(path, 0, &large(word));
     }
     zk.create("/small", 0, b"thread");
     let page = search_all(&zk.tree, "needle");
-    assert_eq!((paths(&page), page.truncated, page.read), (vec![at("/needle")], 2, 0));
+    assert_eq!(
+        (paths(&page), page.truncated, page.read),
+        (vec![at("/needle")], 2, 0)
+    );
 
     for (text, expected, reads) in [
-        ("needle", &["/config/a", "/needle"][..], &["/config/a", "/config/b"][..]),
-        ("x data:needle", &["/config/a"], &["/config/a", "/config/b", "/needle"]),
+        (
+            "needle",
+            &["/config/a", "/needle"][..],
+            &["/config/a", "/config/b"][..],
+        ),
+        (
+            "x data:needle",
+            &["/config/a"],
+            &["/config/a", "/config/b", "/needle"],
+        ),
         ("needle name:a", &["/config/a"], &["/config/a"]),
         ("needle size:<1k", &[], &[]),
         ("needle /small", &[], &[]),
@@ -179,16 +234,30 @@ fn large_data_is_read_only_if_it_decides() {
         let mut read = Vec::new();
         let read_data = |path: &ZnodePath| {
             read.push(path.clone());
-            Some(large(if *path == at("/config/a") { "needle" } else { "thread" }))
+            Some(large(if *path == at("/config/a") {
+                "needle"
+            } else {
+                "thread"
+            }))
         };
         let query = SearchQuery::parse(text).unwrap();
         let page = search(&zk.tree, &query, None, usize::MAX, NOW, || false, read_data);
         let znodes = |paths: &[&str]| paths.iter().map(|path| at(path)).collect::<Vec<_>>();
-        assert_eq!((paths(&page), &read), (znodes(expected), &znodes(reads)), "{text}");
+        assert_eq!(
+            (paths(&page), &read),
+            (znodes(expected), &znodes(reads)),
+            "{text}"
+        );
         let count = read.len() as u64;
-        assert_eq!((page.truncated, page.read, page.read_bytes), (0, count, count * 100_006));
+        assert_eq!(
+            (page.truncated, page.read, page.read_bytes),
+            (0, count, count * 100_006)
+        );
         if let Some(excerpt) = page.items.first().and_then(|found| found.data.as_ref()) {
-            assert!(excerpt.before.starts_with("xx") || excerpt.matched == "x", "{text}: {excerpt:?}");
+            assert!(
+                excerpt.before.starts_with("xx") || excerpt.matched == "x",
+                "{text}: {excerpt:?}"
+            );
         }
     }
 }
@@ -208,10 +277,21 @@ fn hidden_and_masked_znodes_are_not_found() {
     let mut zk = TestTree::default();
     zk.create("/hidden/a", 0, b"canary");
     zk.create("/masked/b", 0, b"canary");
-    let rules = NameRules { hidden: "hidden", masked: "masked", ..NameRules::default() };
+    let rules = NameRules {
+        hidden: "hidden",
+        masked: "masked",
+        ..NameRules::default()
+    };
     let tree = zk.tree.restricted(&rules, None);
     assert_eq!(search_all(&zk.tree, "canary").items.len(), 2);
-    for query in ["canary", "hidden", "data:/^c/", "data:/^$/ path:/masked", "children:2", "below:4"] {
+    for query in [
+        "canary",
+        "hidden",
+        "data:/^c/",
+        "data:/^$/ path:/masked",
+        "children:2",
+        "below:4",
+    ] {
         assert_eq!(search_all(&tree, query).items, [], "{query}");
     }
     assert_eq!(search_all(&tree, "").total, 3);

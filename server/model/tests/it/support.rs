@@ -9,8 +9,8 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{
-    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan, PlanMessage,
-    Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
+    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan,
+    PlanMessage, Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
 };
 
 /// Paths with the sessions that watch them.
@@ -23,34 +23,66 @@ pub(crate) fn at(text: &str) -> ZnodePath {
 /// The revision after some seconds without a change.
 pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
     let start = revision.at;
-    (1..=seconds).fold(revision, |now, second| now.tick(Timestamp(start.0 + second * 1_000)).unwrap())
+    (1..=seconds).fold(revision, |now, second| {
+        now.tick(Timestamp(start.0 + second * 1_000)).unwrap()
+    })
 }
 
 /// A report of all servers about the watches at a lock.
-pub(crate) fn watches(revision: &Revision, lock: &str, seconds: i64, watched: Watches<'_>) -> SessionReport {
+pub(crate) fn watches(
+    revision: &Revision,
+    lock: &str,
+    seconds: i64,
+    watched: Watches<'_>,
+) -> SessionReport {
     let time = Timestamp(revision.at.0 + seconds * 1_000);
-    let by_path = watched
-        .iter()
-        .map(|(path, sessions)| (at(path), sessions.iter().map(|session| SessionId(*session)).collect()));
+    let by_path = watched.iter().map(|(path, sessions)| {
+        (
+            at(path),
+            sessions.iter().map(|session| SessionId(*session)).collect(),
+        )
+    });
     let sessions = views::sessions(revision, "", usize::MAX).rows;
-    let reported = sessions.iter().map(|session| (session.session, Zxid(i64::MAX))).collect();
-    let watches = LockWatches { at: time, reported: Arc::new(reported), by_path: by_path.collect() };
-    SessionReport { at: time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
+    let reported = sessions
+        .iter()
+        .map(|session| (session.session, Zxid(i64::MAX)))
+        .collect();
+    let watches = LockWatches {
+        at: time,
+        reported: Arc::new(reported),
+        by_path: by_path.collect(),
+    };
+    SessionReport {
+        at: time,
+        watches: [(at(lock), watches)].into(),
+        ..SessionReport::default()
+    }
 }
 
 /// The same report, if no server has answered.
 pub(crate) fn incomplete(mut report: SessionReport) -> SessionReport {
-    report.watches.values_mut().for_each(|watches| watches.reported = Arc::default());
+    report
+        .watches
+        .values_mut()
+        .for_each(|watches| watches.reported = Arc::default());
     report
 }
 
 /// A report about the client of one session.
 pub(crate) fn client_report(at: Timestamp, session: i64, client: ClientInfo) -> SessionReport {
-    SessionReport { at, clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
+    SessionReport {
+        at,
+        clients: [(SessionId(session), client)].into(),
+        ..SessionReport::default()
+    }
 }
 
 pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {
-    ClusterInfo { name: "recorded".to_owned(), status, ..ClusterInfo::default() }
+    ClusterInfo {
+        name: "recorded".to_owned(),
+        status,
+        ..ClusterInfo::default()
+    }
 }
 
 pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revision {
@@ -59,7 +91,11 @@ pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revisio
 }
 
 /// The revision after two reports, a few seconds apart.
-pub(crate) fn with_reports(revision: &Revision, lock: &str, [first, second]: [Watches<'_>; 2]) -> Revision {
+pub(crate) fn with_reports(
+    revision: &Revision,
+    lock: &str,
+    [first, second]: [Watches<'_>; 2],
+) -> Revision {
     let now = with_report(revision, watches(revision, lock, 2, first));
     with_report(&now, watches(revision, lock, 5, second))
 }
@@ -87,25 +123,41 @@ pub(crate) fn first_lock(revision: &Revision) -> Lock {
 
 pub(crate) fn all_locks(revision: &Revision) -> Vec<Lock> {
     let paths = views::lock_paths(revision, "", LockSort::Path);
-    paths.iter().map(|path| lock_at(revision, path.as_str())).collect()
+    paths
+        .iter()
+        .map(|path| lock_at(revision, path.as_str()))
+        .collect()
 }
 
 pub(crate) fn all_queues(revision: &Revision) -> Vec<Queue> {
     let paths = views::queue_paths(revision, "", QueueSort::Path);
-    paths.iter().map(|path| views::queue(revision, path).unwrap()).collect()
+    paths
+        .iter()
+        .map(|path| views::queue(revision, path).unwrap())
+        .collect()
 }
 
 pub(crate) fn target(revision: &Revision, path: &str) -> Target {
     let stat = revision.tree.get(&at(path)).unwrap().stat();
-    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
+    Target {
+        path: at(path),
+        czxid: stat.czxid,
+        version: stat.version,
+        session: stat.owner(),
+    }
 }
 
 pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
-    messages.iter().map(|message| message.code.as_str()).collect()
+    messages
+        .iter()
+        .map(|message| message.code.as_str())
+        .collect()
 }
 
 pub(crate) fn item(revision: &Revision, queue: &str, index: usize) -> Item {
-    views::items(revision, &at(queue), index, 1).unwrap().remove(0)
+    views::items(revision, &at(queue), index, 1)
+        .unwrap()
+        .remove(0)
 }
 
 pub(crate) fn try_plan(revision: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
@@ -127,7 +179,12 @@ pub(crate) fn expect_finding(revision: &Revision, code: &str) -> Finding {
     find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
 }
 
-pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &str) -> Declaration {
+pub(crate) fn declaration(
+    name: &str,
+    path: &str,
+    kind: DeclaredKind,
+    members: &str,
+) -> Declaration {
     Declaration {
         name: name.to_owned(),
         path: path.to_owned(),
@@ -142,8 +199,11 @@ pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &
 }
 
 pub(crate) fn declarations(all: impl IntoIterator<Item = Declaration>) -> Arc<Declarations> {
-    let with =
-        |declarations: Declarations, one| declarations.with(DeclaredRecipe::new(one).unwrap()).unwrap();
+    let with = |declarations: Declarations, one| {
+        declarations
+            .with(DeclaredRecipe::new(one).unwrap())
+            .unwrap()
+    };
     Arc::new(all.into_iter().fold(Declarations::default(), with))
 }
 
@@ -155,13 +215,26 @@ pub(crate) fn framed(data: &[u8]) -> Vec<u8> {
 /// Its creation time in milliseconds equals its czxid.
 pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
     let (ctime, data_length) = (Timestamp(czxid), i32::try_from(data.len()).unwrap());
-    let stat = Stat { czxid: Zxid(czxid), ctime, ephemeral_owner, data_length, ..Stat::default() };
-    Record { stat, data: data.into(), readable: true }
+    let stat = Stat {
+        czxid: Zxid(czxid),
+        ctime,
+        ephemeral_owner,
+        data_length,
+        ..Stat::default()
+    };
+    Record {
+        stat,
+        data: data.into(),
+        readable: true,
+    }
 }
 
 #[track_caller]
 pub(crate) fn assert_nothing_found(revision: &Revision) {
-    assert_eq!((all_locks(revision), all_queues(revision)), (vec![], vec![]));
+    assert_eq!(
+        (all_locks(revision), all_queues(revision)),
+        (vec![], vec![])
+    );
 }
 
 #[track_caller]

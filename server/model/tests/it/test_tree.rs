@@ -47,7 +47,10 @@ impl TestTree {
     /// Creates a znode and its missing parents. Session 0 creates a persistent one.
     pub(crate) fn create(&mut self, path: &str, session: i64, data: &[u8]) {
         let path = at(path);
-        if let Some(parent) = path.parent().filter(|parent| self.tree.get(parent).is_none()) {
+        if let Some(parent) = path
+            .parent()
+            .filter(|parent| self.tree.get(parent).is_none())
+        {
             self.dir(parent.as_str());
         }
         self.zxid += 1;
@@ -61,7 +64,11 @@ impl TestTree {
             data_length: i32::try_from(data.len()).unwrap(),
             ..Stat::default()
         };
-        let record = Record { stat, data: Arc::from(data), readable: true };
+        let record = Record {
+            stat,
+            data: Arc::from(data),
+            readable: true,
+        };
         assert_eq!(self.tree.put(&path, record), PutResult::Created, "{path}");
         self.count_child(&path, 1);
     }
@@ -111,7 +118,10 @@ impl TestTree {
     /// The path of a child, by the order of creation.
     pub(crate) fn nth_child(&self, directory: &str, index: usize) -> String {
         let znode = self.tree.get(&at(directory)).unwrap();
-        let mut names: Vec<_> = znode.children().map(|(name, child)| (child.stat().czxid, name)).collect();
+        let mut names: Vec<_> = znode
+            .children()
+            .map(|(name, child)| (child.stat().czxid, name))
+            .collect();
         names.sort_unstable();
         format!("{directory}/{}", names[index].1)
     }

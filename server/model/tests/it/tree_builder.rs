@@ -19,13 +19,17 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
     let mut builder = TreeBuilder::new(before);
     let mut unread = vec![ScanRequest::Znode(builder.root())];
     while !unread.is_empty() {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        seed = seed
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         let at = usize::try_from(seed >> 33).unwrap() % unread.len();
         match unread.swap_remove(at) {
             ScanRequest::Znode(slot) => {
                 let path = builder.path(slot).unwrap();
                 match tree.get(&path) {
-                    Some(znode) if znode.child_count() == 0 => builder.leaf(slot, znode.record().clone()),
+                    Some(znode) if znode.child_count() == 0 => {
+                        builder.leaf(slot, znode.record().clone())
+                    }
                     Some(znode) => {
                         let open = builder.open(slot, path.clone(), znode.record().clone());
                         unread.push(ScanRequest::Children(open, path));
@@ -36,7 +40,8 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
             ScanRequest::Children(open, path) => {
                 let znode = tree.get(&path).unwrap();
                 // The list also has a znode that is deleted before it is read, a duplicate, and an invalid name.
-                let mut names: Vec<String> = znode.children().map(|(name, _)| name.to_owned()).collect();
+                let mut names: Vec<String> =
+                    znode.children().map(|(name, _)| name.to_owned()).collect();
                 names.reverse();
                 names.extend(["deleted".to_owned(), names[0].clone(), "no/name".to_owned()]);
                 unread.extend(builder.list(open, names).map(ScanRequest::Znode));
@@ -82,7 +87,10 @@ proptest! {
 fn large_directory_is_mostly_shared() {
     let path = |n: usize| at(&format!("/d/n{n:05}"));
     let mut before = Tree::default();
-    before.put(&path(0).parent().unwrap(), zooscope_model::Record::default());
+    before.put(
+        &path(0).parent().unwrap(),
+        zooscope_model::Record::default(),
+    );
     for n in 0..5_000 {
         before.put(&path(n), zooscope_model::Record::default());
     }
@@ -92,7 +100,8 @@ fn large_directory_is_mostly_shared() {
     let built = read(&before, &after, 7);
     let shared = (0..5_000).filter(|n| {
         let (old, new) = (before.get(&path(*n)), built.get(&path(*n)));
-        old.zip(new).is_some_and(|(old, new)| std::ptr::eq(old, new))
+        old.zip(new)
+            .is_some_and(|(old, new)| std::ptr::eq(old, new))
     });
     assert_eq!(shared.count(), 4_999);
     assert_eq!(diff(&built, &after), vec![]);

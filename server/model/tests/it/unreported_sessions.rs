@@ -59,8 +59,13 @@ fn only_reported_waiters_never_wake() {
 fn report_older_than_waiter_is_no_evidence() {
     let (zk, [first, second, third]) = contenders();
     let after = |path: &str| {
-        let now =
-            with_limited_reports(&zk.revision(), "/l", &[(&first, &[2])], 3, Some(stat(&zk, path).czxid));
+        let now = with_limited_reports(
+            &zk.revision(),
+            "/l",
+            &[(&first, &[2])],
+            3,
+            Some(stat(&zk, path).czxid),
+        );
         find(&now, "never_wakes").is_some()
     };
     assert_eq!((after(&second), after(&third)), (false, true));
@@ -82,7 +87,13 @@ fn lagging_server_does_not_prove_a_lost_predecessor() {
 fn holder_check_needs_only_the_holders_server() {
     let (zk, [first, second, _]) = contenders();
     let without = |session| {
-        with_limited_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])], session, None)
+        with_limited_reports(
+            &zk.revision(),
+            "/l",
+            &[(&first, &[2]), (&second, &[3])],
+            session,
+            None,
+        )
     };
     assert!(is_unchecked(&without(1), &first));
     assert!(codes(&evict(&without(1), 1).unwrap().warnings).contains(&"holder_unchecked"));
@@ -103,7 +114,10 @@ fn failed_holder_check_outlasts_a_silent_server() {
     let (zk, [first, second, third]) = contenders();
     let failed = with_same_reports(&zk.revision(), "/l", &[(&second, &[1]), (&third, &[2])]);
     let later = with_limited_reports(&failed, "/l", &[(&third, &[2])], 1, None);
-    assert_eq!(release(&later, &first).unwrap_err().code, RefusalCode::HolderWaits);
+    assert_eq!(
+        release(&later, &first).unwrap_err().code,
+        RefusalCode::HolderWaits
+    );
 }
 
 #[test]
@@ -117,8 +131,18 @@ fn new_holder_is_not_checked_by_an_old_report() {
 #[test]
 fn owner_of_unreadable_waiter_is_not_a_phantom() {
     let (mut zk, [first, second, third]) = contenders();
-    let stat = Stat { ephemeral_owner: 0, ..stat(&zk, &third) };
-    zk.tree.put(&at(&third), Record { stat, readable: false, ..Record::default() });
+    let stat = Stat {
+        ephemeral_owner: 0,
+        ..stat(&zk, &third)
+    };
+    zk.tree.put(
+        &at(&third),
+        Record {
+            stat,
+            readable: false,
+            ..Record::default()
+        },
+    );
     let now = with_same_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
     assert_eq!(find(&now, "phantom_waiter"), None);
 }
@@ -133,7 +157,10 @@ fn unreported_member_does_not_prove_a_lock() {
         let now = with_limited_reports(&zk.revision(), "/workers", &[(first, &[2])], 1, zxid);
         views::lock(&now, &at("/workers"), 9).is_some()
     };
-    assert_eq!((is_lock(None), is_lock(Some(stat(&zk, second).czxid))), (false, true));
+    assert_eq!(
+        (is_lock(None), is_lock(Some(stat(&zk, second).czxid))),
+        (false, true)
+    );
 }
 
 #[test]
@@ -141,14 +168,28 @@ fn old_report_does_not_prove_a_disconnect() {
     let (zk, [first, ..]) = contenders();
     let (now, created) = (zk.revision(), stat(&zk, &first).ctime);
     let is_disconnected = |reported_ms: i64, now_ms: i64| {
-        let client = ClientInfo { connected: Some(false), ..ClientInfo::default() };
+        let client = ClientInfo {
+            connected: Some(false),
+            ..ClientInfo::default()
+        };
         let report = client_report(Timestamp(created.0 + reported_ms), 1, client);
         let now = now.with_session_report(Arc::new(report), Timestamp(created.0 + now_ms));
         let is_found = find(&now, "holder_disconnected").is_some();
-        assert_eq!(remedy(&now, &at("/l"), RemedyKind::Stop).why.contains("no connection"), is_found);
+        assert_eq!(
+            remedy(&now, &at("/l"), RemedyKind::Stop)
+                .why
+                .contains("no connection"),
+            is_found
+        );
         is_found
     };
     assert!(is_disconnected(1_000, 5_000));
-    assert!(!is_disconnected(-1_000, 5_000), "the report is older than the znode");
-    assert!(!is_disconnected(1_000, 30_000), "the client may have reconnected");
+    assert!(
+        !is_disconnected(-1_000, 5_000),
+        "the report is older than the znode"
+    );
+    assert!(
+        !is_disconnected(1_000, 30_000),
+        "the client may have reconnected"
+    );
 }

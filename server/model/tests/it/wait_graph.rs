@@ -14,19 +14,31 @@ use crate::test_tree::{TestTree, guid, hex};
 
 fn behind(revision: &Revision, session: i64) -> u32 {
     let graph = views::waits(revision);
-    graph.sessions.iter().find(|node| node.session == SessionId(session)).unwrap().behind
+    graph
+        .sessions
+        .iter()
+        .find(|node| node.session == SessionId(session))
+        .unwrap()
+        .behind
 }
 
 /// The edges as `(waiter, blocker, held, any)`.
 fn edges(graph: &WaitGraph) -> Vec<(i64, i64, bool, bool)> {
-    let mut edges: Vec<_> =
-        graph.edges.iter().map(|edge| (edge.waiter.0, edge.blocker.0, edge.held, edge.any)).collect();
+    let mut edges: Vec<_> = graph
+        .edges
+        .iter()
+        .map(|edge| (edge.waiter.0, edge.blocker.0, edge.held, edge.any))
+        .collect();
     edges.sort_unstable();
     edges
 }
 
 fn sessions_of(deadlock: &Deadlock) -> Vec<i64> {
-    deadlock.members.iter().map(|member| member.session.0).collect()
+    deadlock
+        .members
+        .iter()
+        .map(|member| member.session.0)
+        .collect()
 }
 
 fn abba_deadlock() -> TestTree {
@@ -42,7 +54,10 @@ fn kazoo_locks_without_identifiers_are_not_a_deadlock() {
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[3, 4]);
     assert_eq!(deadlocks(&zk.revision()), []);
-    assert_eq!(edges(&views::waits(&zk.revision())), [(2, 1, true, false), (4, 3, true, false)]);
+    assert_eq!(
+        edges(&views::waits(&zk.revision())),
+        [(2, 1, true, false), (4, 3, true, false)]
+    );
 }
 
 #[test]
@@ -51,13 +66,28 @@ fn waiters_are_listed_and_counted() {
     zk.kazoo("/l/a", &[1, 2, 3]);
     zk.kazoo("/l/b", &[2]);
     let revision = zk.revision();
-    let locks: Vec<&str> = views::contended_locks(&revision).map(ZnodePath::as_str).collect();
+    let locks: Vec<&str> = views::contended_locks(&revision)
+        .map(ZnodePath::as_str)
+        .collect();
     assert_eq!(locks, ["/l/a"]);
-    let waiting = |lock| views::waiting_sessions(&revision, &at(lock)).flatten().collect::<Vec<_>>();
-    assert_eq!((waiting("/l/a"), waiting("/l/b")), (vec![SessionId(2), SessionId(3)], Vec::new()));
+    let waiting = |lock| {
+        views::waiting_sessions(&revision, &at(lock))
+            .flatten()
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (waiting("/l/a"), waiting("/l/b")),
+        (vec![SessionId(2), SessionId(3)], Vec::new())
+    );
     let statistics = views::statistics(&revision);
     let locks: Vec<_> = statistics.locks.into_iter().collect();
-    assert_eq!(locks, [((LockKind::Mutex, "contended"), 1), ((LockKind::Mutex, "held"), 1)]);
+    assert_eq!(
+        locks,
+        [
+            ((LockKind::Mutex, "contended"), 1),
+            ((LockKind::Mutex, "held"), 1)
+        ]
+    );
     assert_eq!((statistics.waiters, statistics.queues), (2, 0));
     assert!(statistics.waiting_since.is_some());
 }
@@ -70,7 +100,10 @@ fn lowest_number_holds_not_lowest_uuid() {
     let graph = views::waits(&zk.revision());
     assert_eq!(edges(&graph), [(2, 1, true, false)]);
     let root = &graph.sessions[0];
-    assert_eq!((root.identity.as_deref(), root.root, root.behind), (Some("A"), true, 1));
+    assert_eq!(
+        (root.identity.as_deref(), root.root, root.behind),
+        (Some("A"), true, 1)
+    );
 }
 
 #[test]
@@ -78,7 +111,11 @@ fn curator_contenders_on_one_host_are_not_a_deadlock() {
     let mut zk = TestTree::default();
     zk.curator("/l/a", &[1, 2]);
     zk.curator("/l/b", &[2, 3]);
-    assert_eq!(deadlocks(&zk.revision()), [], "equal addresses are different sessions");
+    assert_eq!(
+        deadlocks(&zk.revision()),
+        [],
+        "equal addresses are different sessions"
+    );
 }
 
 #[test]
@@ -91,7 +128,11 @@ fn semaphore_with_one_free_holder_is_not_a_deadlock() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[1, 2]);
-    assert_eq!(deadlocks(&zk.revision()), [], "session 3 can return its lease");
+    assert_eq!(
+        deadlocks(&zk.revision()),
+        [],
+        "session 3 can return its lease"
+    );
 }
 
 #[test]
@@ -101,19 +142,30 @@ fn semaphore_with_all_holders_stuck_is_deadlock() {
     zk.kazoo("/a", &[1, 2, 3]);
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock).len(), 2);
-    assert!(views::waits(&zk.revision()).sessions.iter().all(|node| node.deadlocked));
+    assert!(
+        views::waits(&zk.revision())
+            .sessions
+            .iter()
+            .all(|node| node.deadlocked)
+    );
 }
 
 #[test]
 fn two_readers_both_hold() {
     let mut zk = TestTree::default();
     for (number, session) in [1, 2].into_iter().enumerate() {
-        zk.ephemeral(&format!("/l/_c_{}-__READ__{number:010}", guid(number as u32)), session);
+        zk.ephemeral(
+            &format!("/l/_c_{}-__READ__{number:010}", guid(number as u32)),
+            session,
+        );
     }
     zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000002", guid(7)), 3);
     let revision = zk.revision();
     assert_eq!(lock_at(&revision, "/l").held_by, 2);
-    assert_eq!(edges(&views::waits(&revision)), [(3, 1, true, false), (3, 2, true, false)]);
+    assert_eq!(
+        edges(&views::waits(&revision)),
+        [(3, 1, true, false), (3, 2, true, false)]
+    );
     assert_eq!(deadlocks(&revision), []);
 }
 
@@ -121,22 +173,35 @@ fn two_readers_both_hold() {
 fn readers_waiting_to_write_are_deadlocked() {
     let mut zk = TestTree::default();
     for session in [1, 2] {
-        zk.ephemeral(&format!("/l/_c_{}-__READ__{session:010}", guid(session)), session.into());
+        zk.ephemeral(
+            &format!("/l/_c_{}-__READ__{session:010}", guid(session)),
+            session.into(),
+        );
     }
     for session in [1, 2] {
-        zk.ephemeral(&format!("/l/_c_{}-__WRIT__{:010}", guid(session + 9), session + 9), session.into());
+        zk.ephemeral(
+            &format!("/l/_c_{}-__WRIT__{:010}", guid(session + 9), session + 9),
+            session.into(),
+        );
     }
     let now = zk.revision();
     let [deadlock] = deadlocks(&now).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock), [1, 2]);
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
-    let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9).rows.remove(0);
-    assert_contains(&finding.sentence, "does not resolve this; end the process of one of the sessions");
+    let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9)
+        .rows
+        .remove(0);
+    assert_contains(
+        &finding.sentence,
+        "does not resolve this; end the process of one of the sessions",
+    );
 
     let mut released = zk.clone();
     released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
-    let stuck = views::findings(&released.revision(), Some("self_wait"), 9).rows.remove(0);
+    let stuck = views::findings(&released.revision(), Some("self_wait"), 9)
+        .rows
+        .remove(0);
     assert_contains(&stuck.sentence, "behind _c_0000000a");
     assert_contains(&stuck.sentence, "of session 0x0000000000000001");
 
@@ -154,9 +219,17 @@ fn semaphore_with_free_lease_blocks_nobody() {
     assert_eq!(deadlocks(&full), [], "session 9 can return its lease");
     zk.delete(&zk.nth_child("/s", 1));
     let with_free_lease = zk.after(&full);
-    assert_eq!(deadlocks(&with_free_lease), [], "session 2 is about to get the free lease");
+    assert_eq!(
+        deadlocks(&with_free_lease),
+        [],
+        "session 2 is about to get the free lease"
+    );
     zk.create("/s/11111111111111111111111111111111", 1, b"");
-    assert_eq!(deadlocks(&zk.after(&with_free_lease)).len(), 1, "session 1 has both leases");
+    assert_eq!(
+        deadlocks(&zk.after(&with_free_lease)).len(),
+        1,
+        "session 1 has both leases"
+    );
 }
 
 #[test]
@@ -205,9 +278,14 @@ fn pending_lease_waits_since_it_queued() {
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(4)), 2);
     let now = zk.revision();
     let lock = lock_at(&now, "/s");
-    assert_eq!((lock.waiters[0].state, lock.waiting_since), (MemberState::Pending, Some(queued)));
+    assert_eq!(
+        (lock.waiters[0].state, lock.waiting_since),
+        (MemberState::Pending, Some(queued))
+    );
     assert_eq!(views::waits(&now).edges[0].since, queued);
-    let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9).rows.remove(0);
+    let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9)
+        .rows
+        .remove(0);
     assert_eq!(finding.severity, Severity::Critical);
 }
 
@@ -223,7 +301,10 @@ fn curator_reader_holds_beside_its_own_writer() {
         (
             lock.held_by,
             lock.blocked,
-            lock.findings.into_iter().map(|finding| (finding.code, finding.severity)).collect(),
+            lock.findings
+                .into_iter()
+                .map(|finding| (finding.code, finding.severity))
+                .collect(),
         )
     };
     assert_eq!(downgraded(0), (2, 1, vec![]));
@@ -237,14 +318,21 @@ fn deadlock_is_reported_with_victim() {
     let [deadlock] = deadlocks(&first).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock), [1, 2]);
     assert_eq!((deadlock.confirmed, deadlock.since), (false, zk.now()));
-    assert_eq!(views::findings(&first, Some("deadlock"), 9).total, 0, "it is not confirmed");
+    assert_eq!(
+        views::findings(&first, Some("deadlock"), 9).total,
+        0,
+        "it is not confirmed"
+    );
 
     let second = after_seconds(first, 1);
     let [deadlock] = deadlocks(&second).try_into().unwrap();
     assert!(deadlock.confirmed, "nothing changed for a second");
     let findings = views::findings(&second, Some("deadlock"), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
-    assert_eq!(findings.rows[0].about, FindingSubject::Sessions(vec![SessionId(1), SessionId(2)]));
+    assert_eq!(
+        findings.rows[0].about,
+        FindingSubject::Sessions(vec![SessionId(1), SessionId(2)])
+    );
     assert_contains(&findings.rows[0].sentence, "holds /l/a and waits for /l/b");
     let victim = deadlock.victim.unwrap();
     assert!(findings.rows[0].members.contains(&victim.member));
@@ -259,7 +347,10 @@ fn deadlock_of_new_znodes_is_new() {
     zk.delete(&zk.nth_child("/l/b", 1));
     zk.ephemeral(&format!("/l/b/{}__lock__0000000009", hex(99)), 1);
     let second = zk.after(&first);
-    assert!(!deadlocks(&second)[0].confirmed, "session 1 has a new contender");
+    assert!(
+        !deadlocks(&second)[0].confirmed,
+        "session 1 has a new contender"
+    );
     zk.dir("/elsewhere");
     assert!(deadlocks(&zk.after(&second))[0].confirmed);
 }
@@ -273,7 +364,11 @@ fn victim_blocks_the_fewest_waiters() {
     let victim = deadlock.victim.unwrap();
     assert_eq!((victim.session, victim.behind), (SessionId(2), 1));
     assert_eq!(victim.lock, at("/l/b"));
-    assert!(victim.sentence.starts_with("Release /l/b, held by"), "{}", victim.sentence);
+    assert!(
+        victim.sentence.starts_with("Release /l/b, held by"),
+        "{}",
+        victim.sentence
+    );
 }
 
 #[test]
@@ -292,7 +387,11 @@ fn deadlock_of_protected_locks_has_no_victim() {
 fn only_recorded_deadlocks_are_found() {
     for file in Fixture::files() {
         let found = deadlocks(&fixture(&file)).len();
-        assert_eq!(found, usize::from(file.contains("mutex-deadlock")), "{file}");
+        assert_eq!(
+            found,
+            usize::from(file.contains("mutex-deadlock")),
+            "{file}"
+        );
     }
 }
 
@@ -311,16 +410,31 @@ fn blocked_contenders_are_counted_transitively() {
         [5, 3, 1, 1]
     );
     assert_eq!(lock("/l/a").blocked, 2);
-    assert_eq!([1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)), [5, 4, 3, 2, 1, 0]);
+    assert_eq!(
+        [1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)),
+        [5, 4, 3, 2, 1, 0]
+    );
     let order = views::lock_paths(&revision, "", LockSort::Blocked);
     assert_eq!(order, ["/l/a", "/l/b", "/l/c", "/l/d"].map(at));
     let graph = views::waits(&revision);
-    assert_eq!(graph.sessions[0].session, SessionId(1), "the session that blocks the most is first");
-    let roots: Vec<i64> = graph.sessions.iter().filter(|node| node.root).map(|node| node.session.0).collect();
+    assert_eq!(
+        graph.sessions[0].session,
+        SessionId(1),
+        "the session that blocks the most is first"
+    );
+    let roots: Vec<i64> = graph
+        .sessions
+        .iter()
+        .filter(|node| node.root)
+        .map(|node| node.session.0)
+        .collect();
     assert_eq!(roots, [1, 7]);
     assert_eq!(views::overview(&revision).top_locks[0].path, at("/l/a"));
     // A waiter has one edge, to its predecessor.
-    assert!(edges(&graph).contains(&(3, 2, false, false)) && !edges(&graph).contains(&(3, 1, true, false)));
+    assert!(
+        edges(&graph).contains(&(3, 2, false, false))
+            && !edges(&graph).contains(&(3, 1, true, false))
+    );
 }
 
 #[test]
@@ -330,7 +444,11 @@ fn contender_blocked_in_two_ways_counts_once() {
     zk.kazoo("/l/b", &[1, 2]);
     zk.kazoo("/l/c", &[2, 3]);
     let revision = zk.revision();
-    assert_eq!(behind(&revision, 1), 3, "two contenders of session 2 and one of session 3");
+    assert_eq!(
+        behind(&revision, 1),
+        3,
+        "two contenders of session 2 and one of session 3"
+    );
     assert_eq!(behind(&revision, 2), 1);
     assert_eq!(deadlocks(&revision), []);
 }
@@ -340,7 +458,10 @@ fn deadlocked_session_does_not_block_itself() {
     let mut zk = abba_deadlock();
     zk.ephemeral(&format!("/l/a/{}__lock__0000000002", hex(70)), 3);
     let revision = zk.revision();
-    assert_eq!([1, 2, 3].map(|session| behind(&revision, session)), [2, 2, 0]);
+    assert_eq!(
+        [1, 2, 3].map(|session| behind(&revision, session)),
+        [2, 2, 0]
+    );
 }
 
 #[test]
@@ -349,28 +470,51 @@ fn session_shows_locks_client_and_ephemerals() {
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[2, 3]);
     zk.create("/party/member", 2, b"x");
-    let client =
-        zooscope_protocol::ClientInfo { client: Some("10.0.0.9:4711".to_owned()), ..Default::default() };
+    let client = zooscope_protocol::ClientInfo {
+        client: Some("10.0.0.9:4711".to_owned()),
+        ..Default::default()
+    };
     let revision = zk.revision();
-    let revision =
-        revision.with_session_report(std::sync::Arc::new(client_report(revision.at, 2, client)), revision.at);
+    let revision = revision.with_session_report(
+        std::sync::Arc::new(client_report(revision.at, 2, client)),
+        revision.at,
+    );
     let detail = views::session(&revision, SessionId(2));
     let session = *detail.session.unwrap();
-    assert_eq!((session.holds, session.waits), (vec![at("/l/b")], vec![at("/l/a")]));
+    assert_eq!(
+        (session.holds, session.waits),
+        (vec![at("/l/b")], vec![at("/l/a")])
+    );
     assert_eq!((session.ephemerals, session.behind), (3, 1));
     assert_eq!(session.client_info.client.as_deref(), Some("10.0.0.9:4711"));
-    assert_eq!((detail.holds.len(), detail.waits.len(), detail.ephemerals.len()), (1, 1, 3));
-    assert_eq!(detail.holds[0].member.client.as_deref(), Some("10.0.0.9:4711"));
+    assert_eq!(
+        (
+            detail.holds.len(),
+            detail.waits.len(),
+            detail.ephemerals.len()
+        ),
+        (1, 1, 3)
+    );
+    assert_eq!(
+        detail.holds[0].member.client.as_deref(),
+        Some("10.0.0.9:4711")
+    );
     let lock = lock_at(&revision, "/l/b");
     assert_eq!(lock.holders[0].client.as_deref(), Some("10.0.0.9:4711"));
 
     let ids = |query: &str| {
         let list = views::sessions(&revision, query, 9);
         assert_eq!(list.total as usize, list.rows.len());
-        list.rows.iter().map(|row| row.session.0).collect::<Vec<_>>()
+        list.rows
+            .iter()
+            .map(|row| row.session.0)
+            .collect::<Vec<_>>()
     };
     assert_eq!(ids(""), [1, 2, 3], "those that block the most first");
-    assert_eq!((ids("10.0.0.9"), ids("/L/B"), ids("0x0000000000000003")), (vec![2], vec![2, 3], vec![3]));
+    assert_eq!(
+        (ids("10.0.0.9"), ids("/L/B"), ids("0x0000000000000003")),
+        (vec![2], vec![2, 3], vec![3])
+    );
     assert_eq!(views::session(&revision, SessionId(77)).session, None);
 }
 
@@ -382,9 +526,20 @@ fn pending_lease_and_its_waiter_count_once() {
     let pending = lock.waiters[0].clone();
     assert_eq!(pending.state, MemberState::Pending);
     let detail = views::session(&recorded.revision, pending.session.unwrap());
-    let waits: Vec<_> = detail.waits.iter().map(|membership| &membership.member.path).collect();
-    assert_eq!(waits.iter().filter(|path| ***path == pending.path).count(), 1);
-    let queued = lock.waiters.iter().filter(|waiter| waiter.session == pending.session).count();
+    let waits: Vec<_> = detail
+        .waits
+        .iter()
+        .map(|membership| &membership.member.path)
+        .collect();
+    assert_eq!(
+        waits.iter().filter(|path| ***path == pending.path).count(),
+        1
+    );
+    let queued = lock
+        .waiters
+        .iter()
+        .filter(|waiter| waiter.session == pending.session)
+        .count();
     assert_eq!(waits.len(), queued);
 }
 
@@ -396,7 +551,10 @@ fn wait_analysis_handles_ten_thousand_locks() {
         zk.kazoo(&format!("/chain/{lock:05}"), &[lock + 2, lock + 1]);
     }
     for lock in 0..5_000 {
-        zk.kazoo(&format!("/single/{lock:05}"), &[100_000 + lock, 200_000 + lock]);
+        zk.kazoo(
+            &format!("/single/{lock:05}"),
+            &[100_000 + lock, 200_000 + lock],
+        );
     }
     let sessions: Vec<i64> = (300_000..305_001).collect();
     zk.kazoo("/crowd", &sessions);
@@ -405,9 +563,19 @@ fn wait_analysis_handles_ten_thousand_locks() {
     let graph = views::waits(&revision);
     let took = start.elapsed();
     assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
-    assert_eq!(graph.left_out as usize, 5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS);
-    assert_eq!(behind(&revision, 5_001), 5_000, "the last session of the chain");
-    assert_eq!(views::lock(&revision, &at("/crowd"), 1).unwrap().behind, 5_000);
+    assert_eq!(
+        graph.left_out as usize,
+        5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS
+    );
+    assert_eq!(
+        behind(&revision, 5_001),
+        5_000,
+        "the last session of the chain"
+    );
+    assert_eq!(
+        views::lock(&revision, &at("/crowd"), 1).unwrap().behind,
+        5_000
+    );
     assert_eq!(graph.deadlocks, []);
     assert!(took < Duration::from_secs(3), "{took:?}");
 }
@@ -416,12 +584,19 @@ fn wait_analysis_handles_ten_thousand_locks() {
 fn deadlock_of_ten_thousand_sessions_is_found() {
     let mut zk = TestTree::default();
     for lock in 0..10_000 {
-        zk.kazoo(&format!("/l/{lock:05}"), &[lock + 1, (lock + 1) % 10_000 + 1]);
+        zk.kazoo(
+            &format!("/l/{lock:05}"),
+            &[lock + 1, (lock + 1) % 10_000 + 1],
+        );
     }
     let revision = zk.revision();
     let start = Instant::now();
     let [deadlock] = deadlocks(&revision).try_into().unwrap();
     assert_eq!(deadlock.members.len(), 10_000);
     assert!(deadlock.victim.is_some());
-    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
+    assert!(
+        start.elapsed() < Duration::from_secs(3),
+        "{:?}",
+        start.elapsed()
+    );
 }

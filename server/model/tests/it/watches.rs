@@ -6,8 +6,8 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{SessionId, Severity};
 
 use crate::support::{
-    Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings, incomplete,
-    lock_at, watches, with_report, with_reports, with_same_reports,
+    Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings,
+    incomplete, lock_at, watches, with_report, with_reports, with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -21,18 +21,34 @@ fn waiter_without_watch_never_wakes() {
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
     let silent: Watches<'_> = &[(&first, &[2])];
     let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
-    assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&zk.nth_child("/l", 2))]));
+    assert_eq!(
+        (finding.severity, finding.members),
+        (Severity::Critical, vec![at(&zk.nth_child("/l", 2))])
+    );
 
-    assert_eq!(findings(&with_reports(&now, "/l", [healthy, silent])), [], "one report is not enough");
+    assert_eq!(
+        findings(&with_reports(&now, "/l", [healthy, silent])),
+        [],
+        "one report is not enough"
+    );
     let [first, second] = [2, 5].map(|seconds| incomplete(watches(&now, "/l", seconds, silent)));
-    assert_eq!(findings(&with_report(&with_report(&now, first), second)), [], "a server has not reported");
+    assert_eq!(
+        findings(&with_report(&with_report(&now, first), second)),
+        [],
+        "a server has not reported"
+    );
 }
 
 #[test]
 fn declared_lock_has_no_silent_waiters() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
-    let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
+    let ours = declaration(
+        "ours",
+        "/l",
+        DeclaredKind::Mutex,
+        r".*__(?<sequence>\d{10})",
+    );
     let now = zk.revision();
     let declared = now.with_declarations(declarations([ours]), now.at);
     let silent = zk.nth_child("/l", 0);
@@ -47,7 +63,11 @@ fn waiter_of_deleted_predecessor_is_reported() {
     zk.kazoo("/l", &[1, 2]);
     let deleted = format!("/l/{}__lock__0000000000", hex(4_711));
     let now = with_same_reports(&zk.revision(), "/l", &[(&deleted, &[2])]);
-    assert!(expect_finding(&now, "predecessor_gone").sentence.contains(&hex(4_711)));
+    assert!(
+        expect_finding(&now, "predecessor_gone")
+            .sentence
+            .contains(&hex(4_711))
+    );
 }
 
 #[test]
@@ -59,9 +79,20 @@ fn reader_that_watches_later_writer_is_reported() {
     zk.ephemeral(&name("lock", 2), 3);
     let now = zk.revision();
     let (writer, reader, later) = (name("lock", 0), name("rlock", 1), name("lock", 2));
-    assert_eq!(findings(&with_same_reports(&now, "/l", &[(&writer, &[2]), (&reader, &[3])])), []);
+    assert_eq!(
+        findings(&with_same_reports(
+            &now,
+            "/l",
+            &[(&writer, &[2]), (&reader, &[3])]
+        )),
+        []
+    );
     let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
-    assert!(expect_finding(&stuck, "watches_later").sentence.contains("kazoo before 2.9"));
+    assert!(
+        expect_finding(&stuck, "watches_later")
+            .sentence
+            .contains("kazoo before 2.9")
+    );
 }
 
 #[test]
@@ -74,7 +105,10 @@ fn watching_session_without_znode_is_reported() {
     let finding = expect_finding(&with_same_reports(&now, "/l", watched), "phantom_waiter");
     assert!(finding.sentence.contains(&SessionId(9).to_string()));
     assert_eq!(finding.severity, Severity::Info);
-    assert_contains(&finding.sentence, "Most likely it stopped waiting after a timeout");
+    assert_contains(
+        &finding.sentence,
+        "Most likely it stopped waiting after a timeout",
+    );
     let once = with_reports(&now, "/l", [&[(&first, &[2])], watched]);
     assert_eq!(find(&once, "phantom_waiter"), None);
 }
@@ -86,7 +120,12 @@ fn many_watches_of_one_znode_are_reported() {
     zk.kazoo("/l", &sessions);
     let now = zk.revision();
     let first = zk.nth_child("/l", 0);
-    let herd = |count: usize| find(&with_same_reports(&now, "/l", &[(&first, &sessions[1..=count])]), "herd");
+    let herd = |count: usize| {
+        find(
+            &with_same_reports(&now, "/l", &[(&first, &sessions[1..=count])]),
+            "herd",
+        )
+    };
     assert_eq!(herd(10), None);
     assert!(herd(30).unwrap().sentence.starts_with("30 sessions watch "));
 }
@@ -103,9 +142,15 @@ fn predecessor_that_just_left_is_not_a_problem() {
     let after = zk.after(&now);
     assert_eq!(findings(&after), []);
     // One late report is not enough, and the next one shows the new watch of session 3.
-    let late = after.with_session_report(Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])), after.at);
+    let late = after.with_session_report(
+        Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])),
+        after.at,
+    );
     assert_eq!(findings(&late), []);
-    let next = late.with_session_report(Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])), late.at);
+    let next = late.with_session_report(
+        Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])),
+        late.at,
+    );
     assert_eq!(findings(&next), []);
 }
 
@@ -129,7 +174,9 @@ fn repeated_report_counts_once() {
     zk.kazoo("/l", &[1, 2]);
     let now = zk.revision();
     let [first, second] = [2, 5].map(|seconds| Arc::new(watches(&now, "/l", seconds, &[])));
-    let once = now.with_session_report(first.clone(), first.at).with_session_report(first.clone(), first.at);
+    let once = now
+        .with_session_report(first.clone(), first.at)
+        .with_session_report(first.clone(), first.at);
     assert_eq!(find(&once, "never_wakes"), None);
     let both = once.with_session_report(second.clone(), second.at);
     let repeated = both.with_session_report(second.clone(), second.at);
@@ -141,9 +188,12 @@ fn repeated_report_counts_once() {
 #[test]
 fn waiters_with_child_watches_are_not_a_problem() {
     // Mesos and many hand-written locks watch the children of the directory, which no server reports.
-    for (path, name) in
-        [("/mesos", "json.info_"), ("/jobs", "writelock_"), ("/app/lock", "lock-"), ("/_zklocking/a", "ex")]
-    {
+    for (path, name) in [
+        ("/mesos", "json.info_"),
+        ("/jobs", "writelock_"),
+        ("/app/lock", "lock-"),
+        ("/_zklocking/a", "ex"),
+    ] {
         let mut zk = TestTree::default();
         for number in 0..3 {
             zk.ephemeral(&format!("{path}/{name}{number:010}"), number + 1);
@@ -159,17 +209,33 @@ fn observers_of_elections_are_not_phantoms() {
     let mut zk = TestTree::default();
     zk.create("/controller", 1, br#"{"version":1,"brokerid":1}"#);
     zk.dir("/controller_epoch");
-    assert_eq!(findings(&with_same_reports(&zk.revision(), "/controller", &[("/controller", &[2])])), []);
+    assert_eq!(
+        findings(&with_same_reports(
+            &zk.revision(),
+            "/controller",
+            &[("/controller", &[2])]
+        )),
+        []
+    );
     let mut zk = TestTree::default();
     zk.dir("/hbase/hbaseid");
     zk.ephemeral("/hbase/rs/h,1,2", 1);
-    assert_eq!(findings(&with_same_reports(&zk.revision(), "/hbase/rs", &[("/hbase/rs/h,1,2", &[5])])), []);
+    assert_eq!(
+        findings(&with_same_reports(
+            &zk.revision(),
+            "/hbase/rs",
+            &[("/hbase/rs/h,1,2", &[5])]
+        )),
+        []
+    );
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 2], &[3, 4]);
     let (lease, first) = (zk.nth_child("/s", 0), zk.nth_child("/s-__lock__", 0));
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
     assert!(
-        expect_finding(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),
+        expect_finding(&now, "phantom_waiter")
+            .sentence
+            .contains(&SessionId(8).to_string()),
         "nobody queues behind a lease"
     );
 }

@@ -11,11 +11,24 @@ use crate::test_tree::TestTree;
 
 fn set_data(revision: &Revision, path: &str, data: &[u8]) -> Result<Plan, RefusalCode> {
     let target = target(revision, path);
-    try_plan(revision, &Action::SetData(SetData { target, data: Bytes(data.to_vec()) }))
+    try_plan(
+        revision,
+        &Action::SetData(SetData {
+            target,
+            data: Bytes(data.to_vec()),
+        }),
+    )
 }
 
 fn create(revision: &Revision, path: &str, mode: CreateMode) -> Result<Plan, RefusalCode> {
-    try_plan(revision, &Action::Create(Create { path: at(path), data: Bytes(b"new".to_vec()), mode }))
+    try_plan(
+        revision,
+        &Action::Create(Create {
+            path: at(path),
+            data: Bytes(b"new".to_vec()),
+            mode,
+        }),
+    )
 }
 
 fn delete(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
@@ -31,13 +44,23 @@ pub(crate) fn restore(
     restoration: Restoration,
     saved: &[SavedZnode],
 ) -> Result<Plan, RefusalCode> {
-    let action = Action::Restore(Restore { audit_id: "00ff".to_owned() });
+    let action = Action::Restore(Restore {
+        audit_id: "00ff".to_owned(),
+    });
     plan_restore(revision, "demo", &action, restoration, saved).map_err(|refusal| refusal.code)
 }
 
 pub(crate) fn saved(path: &str, czxid: Zxid, version: i32) -> SavedZnode {
     let (path, sha256) = (at(path), String::new());
-    SavedZnode { path, czxid, version, sha256, size: 0, acl_version: 0, acl: Vec::new() }
+    SavedZnode {
+        path,
+        czxid,
+        version,
+        sha256,
+        size: 0,
+        acl_version: 0,
+        acl: Vec::new(),
+    }
 }
 
 fn has(messages: &[PlanMessage], code: &str) -> bool {
@@ -61,41 +84,121 @@ fn app() -> TestTree {
 fn set_data_checks_version_and_content() {
     let revision = app().revision();
     let plan = set_data(&revision, "/app/config", b"{\"size\": 2}").unwrap();
-    let [Step::SetData { path, version: 0, size: 11, .. }] = &*plan.steps else { panic!("{:?}", plan.steps) };
+    let [
+        Step::SetData {
+            path,
+            version: 0,
+            size: 11,
+            ..
+        },
+    ] = &*plan.steps
+    else {
+        panic!("{:?}", plan.steps)
+    };
     assert_eq!(path, &at("/app/config"));
     assert!(plan.warnings.is_empty() && !plan.always_needs_confirmation());
-    assert!(has(&set_data(&revision, "/app/config", b"{\"size\": ").unwrap().warnings, "invalid_json"));
-    assert!(set_data(&revision, "/app/config/db", b"other").unwrap().warnings.is_empty(), "it was not JSON");
+    assert!(has(
+        &set_data(&revision, "/app/config", b"{\"size\": ")
+            .unwrap()
+            .warnings,
+        "invalid_json"
+    ));
+    assert!(
+        set_data(&revision, "/app/config/db", b"other")
+            .unwrap()
+            .warnings
+            .is_empty(),
+        "it was not JSON"
+    );
     let nested = "[".repeat(1_000_000);
-    assert!(has(&set_data(&revision, "/app/config", nested.as_bytes()).unwrap().warnings, "invalid_json"));
-    assert_eq!(set_data(&revision, "/app/config", br#"{"size": 1}"#), Err(RefusalCode::SameData));
+    assert!(has(
+        &set_data(&revision, "/app/config", nested.as_bytes())
+            .unwrap()
+            .warnings,
+        "invalid_json"
+    ));
+    assert_eq!(
+        set_data(&revision, "/app/config", br#"{"size": 1}"#),
+        Err(RefusalCode::SameData)
+    );
     let large = vec![0; SetData::MAX_DATA + 1];
-    assert_eq!(set_data(&revision, "/app/config", &large), Err(RefusalCode::DataTooLarge));
-    let target = Target { version: 1, ..target(&revision, "/app/config") };
-    let stale = Action::SetData(SetData { target, data: Bytes::default() });
+    assert_eq!(
+        set_data(&revision, "/app/config", &large),
+        Err(RefusalCode::DataTooLarge)
+    );
+    let target = Target {
+        version: 1,
+        ..target(&revision, "/app/config")
+    };
+    let stale = Action::SetData(SetData {
+        target,
+        data: Bytes::default(),
+    });
     assert_eq!(try_plan(&revision, &stale), Err(RefusalCode::Changed));
 
-    let report = watches(&revision, "/app/config", 1, &[("/app/config", &[4, 5]), ("/app/config/db", &[6])]);
+    let report = watches(
+        &revision,
+        "/app/config",
+        1,
+        &[("/app/config", &[4, 5]), ("/app/config/db", &[6])],
+    );
     let watched = revision.with_session_report(Arc::new(report), revision.at);
     let plan = set_data(&watched, "/app/config", b"").unwrap();
-    let watchers = plan.effects.iter().find(|effect| effect.code == "watchers").unwrap();
-    assert!(watchers.sentence.starts_with("At least 2 clients"), "{}", watchers.sentence);
+    let watchers = plan
+        .effects
+        .iter()
+        .find(|effect| effect.code == "watchers")
+        .unwrap();
+    assert!(
+        watchers.sentence.starts_with("At least 2 clients"),
+        "{}",
+        watchers.sentence
+    );
 }
 
 #[test]
 fn members_and_system_znodes_refuse_changes() {
     let revision = app().revision();
     let contender = app().nth_child("/app/lock", 0);
-    for path in [&contender, "/app/queue/entry-100-0000000000", "/", "/zookeeper/quota", "/zooscope/ops"] {
-        assert_eq!(set_data(&revision, path, b"x"), Err(RefusalCode::NotAllowed), "{path}");
-        assert_eq!(delete_tree(&revision, path), Err(RefusalCode::NotAllowed), "{path}");
+    for path in [
+        &contender,
+        "/app/queue/entry-100-0000000000",
+        "/",
+        "/zookeeper/quota",
+        "/zooscope/ops",
+    ] {
+        assert_eq!(
+            set_data(&revision, path, b"x"),
+            Err(RefusalCode::NotAllowed),
+            "{path}"
+        );
+        assert_eq!(
+            delete_tree(&revision, path),
+            Err(RefusalCode::NotAllowed),
+            "{path}"
+        );
     }
     assert_eq!(delete(&revision, &contender), Err(RefusalCode::NotAllowed));
-    assert!(delete(&revision, "/app/queue/entry-100-0000000000").is_ok(), "items have this action, too");
-    for path in ["/zookeeper/x", "/zooscope/ops/x", "/app/lock/x", "/app/queue/x"] {
-        assert_eq!(create(&revision, path, CreateMode::Persistent), Err(RefusalCode::NotAllowed), "{path}");
+    assert!(
+        delete(&revision, "/app/queue/entry-100-0000000000").is_ok(),
+        "items have this action, too"
+    );
+    for path in [
+        "/zookeeper/x",
+        "/zooscope/ops/x",
+        "/app/lock/x",
+        "/app/queue/x",
+    ] {
+        assert_eq!(
+            create(&revision, path, CreateMode::Persistent),
+            Err(RefusalCode::NotAllowed),
+            "{path}"
+        );
     }
-    assert!(has(&set_data(&revision, "/app/lock", b"x").unwrap().warnings, "used_by_clients"));
+    assert!(has(
+        &set_data(&revision, "/app/lock", b"x").unwrap().warnings,
+        "used_by_clients"
+    ));
 
     let mut kafka = TestTree::default();
     kafka.ephemeral("/brokers/ids/1", 3);
@@ -116,9 +219,17 @@ fn delete_promises_undo_only_if_restore_works() {
         let mut tree = app();
         tree.create(path, 0, b"x");
         let plan = delete(&tree.revision(), path).unwrap();
-        assert_eq!(has(&plan.effects, "can_be_restored"), can_be_restored, "{path}");
+        assert_eq!(
+            has(&plan.effects, "can_be_restored"),
+            can_be_restored,
+            "{path}"
+        );
         assert_eq!(has(&plan.warnings, "no_undo"), !can_be_restored, "{path}");
-        let restored = restore(&app().revision(), Restoration::Recreate, &[saved(path, Zxid::default(), 0)]);
+        let restored = restore(
+            &app().revision(),
+            Restoration::Recreate,
+            &[saved(path, Zxid::default(), 0)],
+        );
         assert_eq!(restored.is_ok(), can_be_restored, "{path}");
     }
 }
@@ -131,7 +242,10 @@ fn create_adds_missing_parents() {
     assert_eq!(
         plan.steps,
         [
-            Step::CreateDirectory { path: at("/app/a"), acl_of: acl_of.clone() },
+            Step::CreateDirectory {
+                path: at("/app/a"),
+                acl_of: acl_of.clone()
+            },
             Step::Create {
                 prefix: at("/app/a/b"),
                 data: Bytes(b"new".to_vec()),
@@ -140,13 +254,36 @@ fn create_adds_missing_parents() {
             },
         ]
     );
-    assert_eq!(create(&revision, "/app/config/x", CreateMode::Container).unwrap().steps.len(), 1);
-    assert_eq!(create(&revision, "/app/config", CreateMode::Persistent), Err(RefusalCode::Exists));
-    assert!(create(&revision, "/app/config", CreateMode::Sequential).is_ok(), "it gets a number");
-    assert_eq!(create(&revision, "/app/live/worker/x", CreateMode::Persistent), Err(RefusalCode::NotAllowed));
-    assert!(has(&create(&revision, "/app/x", CreateMode::Ttl(1)).unwrap().warnings, "ttl_support"));
+    assert_eq!(
+        create(&revision, "/app/config/x", CreateMode::Container)
+            .unwrap()
+            .steps
+            .len(),
+        1
+    );
+    assert_eq!(
+        create(&revision, "/app/config", CreateMode::Persistent),
+        Err(RefusalCode::Exists)
+    );
+    assert!(
+        create(&revision, "/app/config", CreateMode::Sequential).is_ok(),
+        "it gets a number"
+    );
+    assert_eq!(
+        create(&revision, "/app/live/worker/x", CreateMode::Persistent),
+        Err(RefusalCode::NotAllowed)
+    );
+    assert!(has(
+        &create(&revision, "/app/x", CreateMode::Ttl(1))
+            .unwrap()
+            .warnings,
+        "ttl_support"
+    ));
     for ttl in [0, CreateMode::MAX_TTL_MS + 1] {
-        assert_eq!(create(&revision, "/app/x", CreateMode::Ttl(ttl)), Err(RefusalCode::BadRequest));
+        assert_eq!(
+            create(&revision, "/app/x", CreateMode::Ttl(ttl)),
+            Err(RefusalCode::BadRequest)
+        );
     }
 }
 
@@ -155,32 +292,64 @@ fn subtree_is_deleted_deepest_first() {
     let mut tree = app();
     let revision = tree.revision();
     assert_eq!(delete(&revision, "/app/config"), Err(RefusalCode::NotEmpty));
-    assert_eq!(delete(&revision, "/app/config/db").unwrap().confirm.expected, "db");
+    assert_eq!(
+        delete(&revision, "/app/config/db")
+            .unwrap()
+            .confirm
+            .expected,
+        "db"
+    );
     let plan = delete_tree(&revision, "/app/config").unwrap();
     let deleted: Vec<_> = plan.steps.iter().filter_map(Step::deletes).collect();
     assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
-    assert_eq!((plan.identities[0].path.as_str(), &*plan.confirm.expected), ("/app/config", "2"));
-    let ephemerals = delete_tree(&revision, "/app/live").unwrap().warnings.remove(0);
+    assert_eq!(
+        (plan.identities[0].path.as_str(), &*plan.confirm.expected),
+        ("/app/config", "2")
+    );
+    let ephemerals = delete_tree(&revision, "/app/live")
+        .unwrap()
+        .warnings
+        .remove(0);
     assert_contains(&ephemerals.sentence, "0x0000000000000007");
 
     tree.dir("/app/config/new");
     let changed = tree.after(&revision);
-    assert_ne!(delete_tree(&changed, "/app/config").unwrap().digest, plan.digest);
+    assert_ne!(
+        delete_tree(&changed, "/app/config").unwrap().digest,
+        plan.digest
+    );
 }
 
 #[test]
 fn subtree_with_lock_in_use_is_refused() {
     let mut tree = app();
     let revision = tree.revision();
-    assert_eq!(delete_tree(&revision, "/app"), Err(RefusalCode::NotAllowed), "the lock is held");
-    for name in revision.tree.get(&at("/app/lock")).unwrap().children().map(|(name, _)| name) {
+    assert_eq!(
+        delete_tree(&revision, "/app"),
+        Err(RefusalCode::NotAllowed),
+        "the lock is held"
+    );
+    for name in revision
+        .tree
+        .get(&at("/app/lock"))
+        .unwrap()
+        .children()
+        .map(|(name, _)| name)
+    {
         tree.delete(&format!("/app/lock/{name}"));
     }
     let idle = tree.after(&revision);
-    assert!(has(&delete_tree(&idle, "/app").unwrap().warnings, "contains_recipes"));
+    assert!(has(
+        &delete_tree(&idle, "/app").unwrap().warnings,
+        "contains_recipes"
+    ));
     tree.dir("/app/jobs/entries/entry-100-0000000000");
     tree.ephemeral("/app/jobs/taken/entry-100-0000000000", 9);
-    assert_eq!(delete_tree(&tree.after(&idle), "/app"), Err(RefusalCode::NotAllowed), "an item is processed");
+    assert_eq!(
+        delete_tree(&tree.after(&idle), "/app"),
+        Err(RefusalCode::NotAllowed),
+        "an item is processed"
+    );
 }
 
 #[test]
@@ -198,11 +367,19 @@ fn large_subtree_needs_a_bulk_job() {
     assert_eq!(deletable.znodes.len(), 1_001);
 
     // A part of the subtree may contain a parent whose children are deleted by an earlier part.
-    let actions =
-        vec![Action::Delete(target(&larger, "/many/more")), Action::Delete(target(&larger, "/many"))];
+    let actions = vec![
+        Action::Delete(target(&larger, "/many/more")),
+        Action::Delete(target(&larger, "/many")),
+    ];
     let part = Action::Batch(Batch { actions });
     assert_eq!(try_plan(&larger, &part), Err(RefusalCode::NotEmpty));
-    assert_eq!(zooscope_model::plan_tree_part(&larger, "demo", &part).unwrap().steps.len(), 2);
+    assert_eq!(
+        zooscope_model::plan_tree_part(&larger, "demo", &part)
+            .unwrap()
+            .steps
+            .len(),
+        2
+    );
 }
 
 #[test]
@@ -210,17 +387,34 @@ fn restore_refuses_to_overwrite_changes() {
     let revision = app().revision();
     let czxid = target(&revision, "/app/config").czxid;
     // The saved znode had the version before the action.
-    let plan = restore(&revision, Restoration::SetData, &[saved("/app/config", czxid, -1)]).unwrap();
+    let plan = restore(
+        &revision,
+        Restoration::SetData,
+        &[saved("/app/config", czxid, -1)],
+    )
+    .unwrap();
     assert!(matches!(plan.steps[0], Step::SetData { version: 0, .. }));
-    assert_eq!(Restoration::of(&plan), Restoration::SetData, "it can be undone, too");
-    for changed in
-        [saved("/app/config", czxid, 0), saved("/app/config", Zxid(99), -1), saved("/x", czxid, -1)]
-    {
-        assert_eq!(restore(&revision, Restoration::SetData, &[changed]), Err(RefusalCode::Changed));
+    assert_eq!(
+        Restoration::of(&plan),
+        Restoration::SetData,
+        "it can be undone, too"
+    );
+    for changed in [
+        saved("/app/config", czxid, 0),
+        saved("/app/config", Zxid(99), -1),
+        saved("/x", czxid, -1),
+    ] {
+        assert_eq!(
+            restore(&revision, Restoration::SetData, &[changed]),
+            Err(RefusalCode::Changed)
+        );
     }
     let deleted = [saved("/app/old/a", czxid, 0), saved("/app/old", czxid, 0)];
     let plan = restore(&revision, Restoration::Recreate, &deleted).unwrap();
     let created: Vec<_> = plan.steps.iter().filter_map(Step::creates).collect();
     assert_eq!(created, [&at("/app/old"), &at("/app/old/a")]);
-    assert_eq!(restore(&revision, Restoration::Recreate, &deleted[..1]), Err(RefusalCode::NotAllowed));
+    assert_eq!(
+        restore(&revision, Restoration::Recreate, &deleted[..1]),
+        Err(RefusalCode::NotAllowed)
+    );
 }

@@ -125,7 +125,12 @@ pub struct Batch {
 /// To the tail, without changes.
 impl From<Target> for Requeue {
     fn from(target: Target) -> Self {
-        Self { target, to: QueueEnd::Tail, priority: None, not_before: None }
+        Self {
+            target,
+            to: QueueEnd::Tail,
+            priority: None,
+            not_before: None,
+        }
     }
 }
 
@@ -186,15 +191,28 @@ mod tests {
     #[test]
     fn requeue_json_has_optional_fields() {
         let plain = r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
-        let Action::Requeue(requeue) = serde_json::from_str(plain).unwrap() else { panic!("a requeue") };
-        assert_eq!((requeue.to, requeue.priority, requeue.not_before), (QueueEnd::Tail, None, None));
+        let Action::Requeue(requeue) = serde_json::from_str(plain).unwrap() else {
+            panic!("a requeue")
+        };
+        assert_eq!(
+            (requeue.to, requeue.priority, requeue.not_before),
+            (QueueEnd::Tail, None, None)
+        );
         let all = r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"session":null,"to":"head","priority":-3,
             "not_before":"2026-01-31T12:00:00.000Z"}"#;
-        let Action::Requeue(requeue) = serde_json::from_str(all).unwrap() else { panic!("a requeue") };
+        let Action::Requeue(requeue) = serde_json::from_str(all).unwrap() else {
+            panic!("a requeue")
+        };
         assert_eq!((requeue.to, requeue.priority), (QueueEnd::Head, Some(-3)));
-        assert_eq!(requeue.not_before.and_then(Due::time), Some(Timestamp(1_769_860_800_000)));
+        assert_eq!(
+            requeue.not_before.and_then(Due::time),
+            Some(Timestamp(1_769_860_800_000))
+        );
         let again = serde_json::to_string(&Action::Requeue(requeue.clone())).unwrap();
-        assert_eq!(serde_json::from_str::<Action>(&again).unwrap(), Action::Requeue(requeue));
+        assert_eq!(
+            serde_json::from_str::<Action>(&again).unwrap(),
+            Action::Requeue(requeue)
+        );
         for wrong in [
             r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"to":"middle"}"#,
             r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"force":true}"#,

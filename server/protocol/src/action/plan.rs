@@ -124,7 +124,10 @@ pub enum Step {
         data: Bytes,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
-        #[serde(default = "CreateMode::sequential", skip_serializing_if = "CreateMode::is_sequential")]
+        #[serde(
+            default = "CreateMode::sequential",
+            skip_serializing_if = "CreateMode::is_sequential"
+        )]
         mode: CreateMode,
     },
     /// Replace the data of a znode.
@@ -199,12 +202,16 @@ impl Plan {
     /// The znodes that will be deleted.
     pub fn deleted_znodes(&self) -> impl Iterator<Item = &ExpectedZnode> {
         let deleted: BTreeSet<&ZnodePath> = self.steps.iter().filter_map(Step::deletes).collect();
-        self.identities.iter().filter(move |identity| deleted.contains(&identity.path))
+        self.identities
+            .iter()
+            .filter(move |identity| deleted.contains(&identity.path))
     }
 
     /// Whether the item is identified by its data instead of its znode.
     pub fn follows_item_data(&self) -> bool {
-        self.guards.iter().any(|guard| guard.code == Self::SAME_DATA_GUARD)
+        self.guards
+            .iter()
+            .any(|guard| guard.code == Self::SAME_DATA_GUARD)
     }
 
     /// Removes the password hashes from new ACLs.
@@ -219,7 +226,10 @@ impl Plan {
 
     /// Whether a confirmation must be typed even if no rule requires it. Actions that lose no data are exempt.
     pub fn always_needs_confirmation(&self) -> bool {
-        !matches!(self.action, Action::Requeue(_) | Action::Create(_) | Action::SetData(_))
+        !matches!(
+            self.action,
+            Action::Requeue(_) | Action::Create(_) | Action::SetData(_)
+        )
     }
 }
 
@@ -242,9 +252,9 @@ impl Step {
     /// The znode that it deletes.
     pub fn deletes(&self) -> Option<&ZnodePath> {
         match self {
-            Self::Delete { path, .. } | Self::Move { from: path, .. } | Self::Rename { from: path, .. } => {
-                Some(path)
-            }
+            Self::Delete { path, .. }
+            | Self::Move { from: path, .. }
+            | Self::Rename { from: path, .. } => Some(path),
             _ => None,
         }
     }
@@ -252,7 +262,12 @@ impl Step {
 
 impl ExpectedZnode {
     pub fn target(&self) -> Target {
-        Target { path: self.path.clone(), czxid: self.czxid, version: self.version, session: self.session }
+        Target {
+            path: self.path.clone(),
+            czxid: self.czxid,
+            version: self.version,
+            session: self.session,
+        }
     }
 }
 
@@ -260,7 +275,10 @@ impl Confirmation {
     /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does
     /// not confirm it.
     pub fn by_name(what: &str, name: &str) -> Self {
-        Self { what: what.to_owned(), expected: escape_invisible(name) }
+        Self {
+            what: what.to_owned(),
+            expected: escape_invisible(name),
+        }
     }
 
     /// Whether a typed text is the expected one.
@@ -271,6 +289,9 @@ impl Confirmation {
 
 impl PlanMessage {
     pub fn new(code: &str, sentence: impl Into<String>) -> Self {
-        Self { code: code.to_owned(), sentence: sentence.into() }
+        Self {
+            code: code.to_owned(),
+            sentence: sentence.into(),
+        }
     }
 }

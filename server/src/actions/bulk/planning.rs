@@ -6,10 +6,13 @@ use std::time::Instant;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
-use zooscope_protocol::action::{Batch, Confirmation, ExcludedZnode, Restore, ReturnPosition, SetAcl};
+use zooscope_protocol::action::{
+    Batch, Confirmation, ExcludedZnode, Restore, ReturnPosition, SetAcl,
+};
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::bulk::{
-    BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree, Selection,
+    BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
+    Selection,
 };
 use zooscope_protocol::{
     Action, Item, Plan, PlanMessage, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid,
@@ -45,9 +48,16 @@ impl ActionContext {
     pub(super) async fn plan_job(&self, mut request: BulkRequest) -> Result<BulkJob, Refusal> {
         request.action = resolve_action(request.action)?;
         // Any item shows which permission and which data the action needs.
-        let item = Target { path: ZnodePath::root(), czxid: Zxid(0), version: 0, session: None };
+        let item = Target {
+            path: ZnodePath::root(),
+            czxid: Zxid(0),
+            version: 0,
+            session: None,
+        };
         let sample = match (&request.select, request.action.for_item(item)) {
-            (Selection::Job(SelectedJob { job }), None) => return self.plan_job_restoration(job).await,
+            (Selection::Job(SelectedJob { job }), None) => {
+                return self.plan_job_restoration(job).await;
+            }
             (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
             (Selection::Items(_) | Selection::Queue(_), Some(sample))
                 if !matches!(sample, Action::SetAcl(_)) =>
@@ -59,7 +69,9 @@ impl ActionContext {
                 return Err(Refusal::new(RefusalCode::BadRequest, detail));
             }
         };
-        let sample = Action::Batch(Batch { actions: vec![sample] });
+        let sample = Action::Batch(Batch {
+            actions: vec![sample],
+        });
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
         self.check_selection(&Permission::for_action(&sample), &request.select)?;
         let revision = self.live_revision(&sample).await?;
@@ -73,7 +85,10 @@ impl ActionContext {
         });
         planning.await.unwrap_or_else(|error| {
             tracing::error!(%error, "the planning of a bulk job crashed");
-            Err(Refusal::new(RefusalCode::Internal, "an internal error; see the server's log"))
+            Err(Refusal::new(
+                RefusalCode::Internal,
+                "an internal error; see the server's log",
+            ))
         })
     }
 
@@ -87,14 +102,19 @@ impl ActionContext {
         let (mut affected_paths, mut requirements) = (BTreeSet::new(), Requirements::default());
         for target in targets {
             let path = target.path.clone();
-            let Some(item) = action.for_item(target) else { continue };
+            let Some(item) = action.for_item(target) else {
+                continue;
+            };
             match self.plan_item(revision, &item) {
                 Ok((action, plan, required)) => {
                     affected_paths.extend(permission::affected_paths(&plan));
                     requirements.merge(&required);
                     subject = Some(common_ancestor(subject, plan.subject));
                     merge_messages(&mut warnings, plan.warnings);
-                    items.push(BulkItem { action, bytes: estimated_bytes(revision, &path) });
+                    items.push(BulkItem {
+                        action,
+                        bytes: estimated_bytes(revision, &path),
+                    });
                 }
                 // Hidden items are not even mentioned.
                 Err(_) if !visibility.can_see(&path) => {}
@@ -103,9 +123,10 @@ impl ActionContext {
         }
         let Some(subject) = subject else {
             return Err(match refused.first() {
-                Some(ExcludedZnode { path, code, detail }) => {
-                    Refusal::new(*code, format!("all items were refused; the first, `{path}`: {detail}"))
-                }
+                Some(ExcludedZnode { path, code, detail }) => Refusal::new(
+                    *code,
+                    format!("all items were refused; the first, `{path}`: {detail}"),
+                ),
                 None => Refusal::new(
                     RefusalCode::BadRequest,
                     "no items are selected; select some, or change the filter",
@@ -137,13 +158,17 @@ impl ActionContext {
             return Ok(BTreeMap::new());
         };
         self.check_acl_version(&tree.path, *acl_version).await?;
-        let Some(session) = self.mirror.session() else { return Ok(BTreeMap::new()) };
+        let Some(session) = self.mirror.session() else {
+            return Ok(BTreeMap::new());
+        };
         let znodes = revision.tree.subtree(&tree.path).take(SetAcl::MAX_ZNODES);
         let paths: Vec<ZnodePath> = znodes.map(|(path, _)| path).collect();
         let stats = pipelined(paths.iter().map(|path| session.stat(path)).collect());
         let stats: Vec<_> = stats.collect().await;
         let versions = paths.into_iter().zip(stats);
-        Ok(versions.filter_map(|(path, stat)| Some((path, stat.ok()??.aversion))).collect())
+        Ok(versions
+            .filter_map(|(path, stat)| Some((path, stat.ok()??.aversion)))
+            .collect())
     }
 
     /// Plans to delete a subtree, or to replace its ACLs.
@@ -156,7 +181,10 @@ impl ActionContext {
     ) -> Result<BulkJob, Refusal> {
         let (tree, permission) = match action.for_item(target.clone()) {
             Some(Action::SetAcl(action)) => (acl_tree(revision, &action)?, Permission::SetAcl),
-            _ => (deletable_tree(revision, target, TreeLimit::BULK)?, Permission::Delete),
+            _ => (
+                deletable_tree(revision, target, TreeLimit::BULK)?,
+                Permission::Delete,
+            ),
         };
         let (principal, cluster) = (&self.principal, self.name());
         let permissions = BTreeSet::from([permission]);
@@ -166,12 +194,29 @@ impl ActionContext {
         let requirements = authorizer.check(principal, &permissions, &affected_paths, cluster)?;
         authorizer.check_hands_off(principal, &permissions, znodes(), cluster, &tree.warnings)?;
         let item = |(path, znode): &(ZnodePath, &Znode)| {
-            let Stat { czxid, version, data_length, aversion, .. } = *znode.stat();
-            let target = Target { path: path.clone(), czxid, version, session: znode.stat().owner() };
+            let Stat {
+                czxid,
+                version,
+                data_length,
+                aversion,
+                ..
+            } = *znode.stat();
+            let target = Target {
+                path: path.clone(),
+                czxid,
+                version,
+                session: znode.stat().owner(),
+            };
             let (action, data_length) = match action.for_item(target)? {
                 Action::SetAcl(set_acl) => {
                     let acl_version = acl_versions.get(path).copied().unwrap_or(aversion);
-                    (Action::SetAcl(SetAcl { acl_version, ..set_acl }), 0)
+                    (
+                        Action::SetAcl(SetAcl {
+                            acl_version,
+                            ..set_acl
+                        }),
+                        0,
+                    )
                 }
                 other => (other, data_length),
             };
@@ -194,19 +239,25 @@ impl ActionContext {
 
     /// Plans to restore the transactions of an earlier job. Each is planned again right before its execution.
     async fn plan_job_restoration(&self, job: &str) -> Result<BulkJob, Refusal> {
-        let (authorizer, permissions) = (&self.app.authorizer, BTreeSet::from([Permission::Restore]));
+        let (authorizer, permissions) =
+            (&self.app.authorizer, BTreeSet::from([Permission::Restore]));
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
         let mut transactions = self.app.audit.job_transactions(job).await?;
         transactions.retain(|entry| entry.cluster == self.name());
-        let paths = transactions.iter().filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
+        let paths = transactions
+            .iter()
+            .filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
         let subject = paths.fold(None, |subject, path| Some(common_ancestor(subject, path)));
         let subject = subject.ok_or_else(|| {
             let detail =
                 "the audit log has no bulk job with this digest in this cluster that can be restored";
             Refusal::new(RefusalCode::NothingKept, detail)
         })?;
-        let affected_paths = std::iter::once(subject.clone()).chain(subject.parent()).collect();
-        let requirements = authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
+        let affected_paths = std::iter::once(subject.clone())
+            .chain(subject.parent())
+            .collect();
+        let requirements =
+            authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
         let item = |AuditEntry { audit_id, .. }| BulkItem {
             action: Action::Restore(Restore { audit_id }),
             bytes: 0,
@@ -225,7 +276,14 @@ impl ActionContext {
     }
 
     fn new_job(&self, draft: JobDraft) -> BulkJob {
-        let JobDraft { mut action, batching, items, mut refused, mut effects, .. } = draft;
+        let JobDraft {
+            mut action,
+            batching,
+            items,
+            mut refused,
+            mut effects,
+            ..
+        } = draft;
         let unit = match batching {
             Batching::Items => "items",
             Batching::Subtree => "znodes",
@@ -234,8 +292,11 @@ impl ActionContext {
         let (count, refused_count) = (to_u32(items.len()), to_u32(refused.len()));
         refused.truncate(MAX_REFUSED_LISTED);
         let batches = batching.batch_count(&items);
-        let transactions =
-            if batches == 1 { "one transaction".to_owned() } else { format!("{batches} transactions") };
+        let transactions = if batches == 1 {
+            "one transaction".to_owned()
+        } else {
+            format!("{batches} transactions")
+        };
         effects.push(match action {
             BulkAction::SetAcl { .. } => effect(&action),
             _ => PlanMessage::new(
@@ -255,7 +316,10 @@ impl ActionContext {
             refused,
             refused_count,
             warnings: draft.warnings,
-            confirm: Confirmation { what: format!("the number of {unit}"), expected: count.to_string() },
+            confirm: Confirmation {
+                what: format!("the number of {unit}"),
+                expected: count.to_string(),
+            },
         };
         BulkJob {
             cluster: self.name().to_owned(),
@@ -291,7 +355,10 @@ impl ActionContext {
     ) -> Result<(), Refusal> {
         let check = |path: &ZnodePath| {
             let paths = BTreeSet::from([path.clone()]);
-            self.app.authorizer.check(&self.principal, permissions, &paths, self.name()).map(drop)
+            self.app
+                .authorizer
+                .check(&self.principal, permissions, &paths, self.name())
+                .map(drop)
         };
         match selection {
             Selection::Queue(filter) => check(&filter.queue),
@@ -300,7 +367,11 @@ impl ActionContext {
             Selection::Items(SelectedItems { targets }) => {
                 let mut checked = targets.iter().map(|target| check(&target.path));
                 let first = checked.next().unwrap_or(Ok(()));
-                if first.is_err() && checked.any(|result| result.is_ok()) { Ok(()) } else { first }
+                if first.is_err() && checked.any(|result| result.is_ok()) {
+                    Ok(())
+                } else {
+                    first
+                }
             }
         }
     }
@@ -309,12 +380,17 @@ impl ActionContext {
 /// Hashes passwords, and resolves `now` once for all items.
 fn resolve_action(action: BulkAction) -> Result<BulkAction, Refusal> {
     Ok(match action {
-        BulkAction::Requeue { priority, not_before } => {
-            BulkAction::Requeue { priority, not_before: not_before.map(resolve_due) }
-        }
-        BulkAction::SetAcl { acl_version, acl } => {
-            BulkAction::SetAcl { acl_version, acl: hash_passwords(acl)? }
-        }
+        BulkAction::Requeue {
+            priority,
+            not_before,
+        } => BulkAction::Requeue {
+            priority,
+            not_before: not_before.map(resolve_due),
+        },
+        BulkAction::SetAcl { acl_version, acl } => BulkAction::SetAcl {
+            acl_version,
+            acl: hash_passwords(acl)?,
+        },
         other => other,
     })
 }
@@ -329,16 +405,28 @@ fn select_targets(
         Selection::Items(SelectedItems { targets }) => {
             let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
             if paths.len() < targets.len() {
-                return Err(Refusal::new(RefusalCode::BadRequest, "`targets` contains the same path twice"));
+                return Err(Refusal::new(
+                    RefusalCode::BadRequest,
+                    "`targets` contains the same path twice",
+                ));
             }
             targets.clone()
         }
         Selection::Queue(filter) => {
             let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
-                Refusal::new(RefusalCode::NoQueue, format!("there is no known queue at `{}`", filter.queue))
+                Refusal::new(
+                    RefusalCode::NoQueue,
+                    format!("there is no known queue at `{}`", filter.queue),
+                )
             })?;
-            let is_selected = |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
-            items.iter().filter(is_selected).take(max_items + 1).map(Target::from).collect()
+            let is_selected =
+                |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
+            items
+                .iter()
+                .filter(is_selected)
+                .take(max_items + 1)
+                .map(Target::from)
+                .collect()
         }
         Selection::Tree(_) | Selection::Job(_) => Vec::new(),
     };
@@ -353,10 +441,15 @@ fn select_targets(
 
 /// Data is only searched if the person can see it.
 fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
-    if filter.taken.is_some_and(|taken| taken != item.taken_by.is_some()) {
+    if filter
+        .taken
+        .is_some_and(|taken| taken != item.taken_by.is_some())
+    {
         return false;
     }
-    let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else { return true };
+    let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else {
+        return true;
+    };
     let text = text.to_lowercase();
     let contains = |field: &str| field.to_lowercase().contains(&text);
     let is_in_origin = || {
@@ -378,7 +471,9 @@ fn merge_messages(messages: &mut Vec<PlanMessage>, more: Vec<PlanMessage>) {
 }
 
 fn common_ancestor(subject: Option<ZnodePath>, other: ZnodePath) -> ZnodePath {
-    let Some(mut subject) = subject else { return other };
+    let Some(mut subject) = subject else {
+        return other;
+    };
     while !other.is_within(&subject) {
         subject = subject.parent().unwrap_or_else(ZnodePath::root);
     }
@@ -386,7 +481,10 @@ fn common_ancestor(subject: Option<ZnodePath>, other: ZnodePath) -> ZnodePath {
 }
 
 fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
-    let data = revision.tree.get(path).map_or(0, |znode| znode.stat().data_length);
+    let data = revision
+        .tree
+        .get(path)
+        .map_or(0, |znode| znode.stat().data_length);
     // Several writes contain the path, and the origin of a dead letter has up to 4 KiB.
     usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
 }
@@ -394,16 +492,22 @@ fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
 impl Batching {
     /// How many of the next items fit into one transaction, at least one.
     pub(super) fn next_batch<'a>(self, items: impl Iterator<Item = &'a BulkItem>) -> usize {
-        let max_bytes = if self == Self::Subtree { TreeLimit::TRANSACTION.bytes } else { MAX_BATCH_BYTES };
+        let max_bytes = if self == Self::Subtree {
+            TreeLimit::TRANSACTION.bytes
+        } else {
+            MAX_BATCH_BYTES
+        };
         let (mut total, mut directory) = (0, None);
-        let fitting = items.take(self.max_items()).take_while(|BulkItem { action, bytes }| {
-            total += bytes;
-            // The permit of each item then covers the transaction.
-            let parent = action.path().and_then(ZnodePath::parent);
-            let is_same_directory =
-                self == Self::Subtree || *directory.get_or_insert_with(|| parent.clone()) == parent;
-            total <= max_bytes && is_same_directory
-        });
+        let fitting = items
+            .take(self.max_items())
+            .take_while(|BulkItem { action, bytes }| {
+                total += bytes;
+                // The permit of each item then covers the transaction.
+                let parent = action.path().and_then(ZnodePath::parent);
+                let is_same_directory = self == Self::Subtree
+                    || *directory.get_or_insert_with(|| parent.clone()) == parent;
+                total <= max_bytes && is_same_directory
+            });
         fitting.count().max(1)
     }
 
@@ -426,7 +530,11 @@ impl Batching {
     }
 }
 
-fn plan_digest(cluster_and_subject: (&str, &str), action: &BulkAction, items: &[BulkItem]) -> String {
+fn plan_digest(
+    cluster_and_subject: (&str, &str),
+    action: &BulkAction,
+    items: &[BulkItem],
+) -> String {
     let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
     // These types can always be serialised.
     let json = serde_json::to_vec(&(cluster_and_subject, action, actions)).unwrap_or_default();
@@ -435,15 +543,24 @@ fn plan_digest(cluster_and_subject: (&str, &str), action: &BulkAction, items: &[
 
 fn effect(action: &BulkAction) -> PlanMessage {
     let (code, sentence) = match action {
-        BulkAction::Requeue { .. } => {
-            ("goes_to_tail", "The items move to the end of the queue, in their current order.")
-        }
-        BulkAction::GiveBack { to: ReturnPosition::Same, .. } => {
-            ("given_back", "The items become available again at their current positions.")
-        }
-        BulkAction::GiveBack { to: ReturnPosition::Tail, .. } => {
-            ("goes_to_tail", "The items become available again at the end of the queue.")
-        }
+        BulkAction::Requeue { .. } => (
+            "goes_to_tail",
+            "The items move to the end of the queue, in their current order.",
+        ),
+        BulkAction::GiveBack {
+            to: ReturnPosition::Same,
+            ..
+        } => (
+            "given_back",
+            "The items become available again at their current positions.",
+        ),
+        BulkAction::GiveBack {
+            to: ReturnPosition::Tail,
+            ..
+        } => (
+            "goes_to_tail",
+            "The items become available again at the end of the queue.",
+        ),
         BulkAction::DeadLetter {} => (
             "set_aside",
             "The items move to the dead letters, with their origin, your name and your reason. You can return them from there.",
@@ -476,7 +593,12 @@ mod tests {
     fn item(path: &str, czxid: i64, bytes: usize) -> BulkItem {
         let path = ZnodePath::parse(path).unwrap();
         BulkItem {
-            action: Action::Delete(Target { path, czxid: Zxid(czxid), version: 0, session: None }),
+            action: Action::Delete(Target {
+                path,
+                czxid: Zxid(czxid),
+                version: 0,
+                session: None,
+            }),
             bytes,
         }
     }
@@ -484,17 +606,33 @@ mod tests {
     #[test]
     fn batch_fits_one_transaction_and_one_directory() {
         let size = |items: &[(&str, usize)]| {
-            let items: Vec<_> = items.iter().map(|(path, bytes)| item(path, 1, *bytes)).collect();
+            let items: Vec<_> = items
+                .iter()
+                .map(|(path, bytes)| item(path, 1, *bytes))
+                .collect();
             Batching::Items.next_batch(items.iter())
         };
         assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
         assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
-        assert_eq!(size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]), 1, "a large item is alone");
-        assert_eq!(size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]), 2, "another queue is another batch");
-        assert_eq!(size(&[]), 1);
-        let subtree: Vec<_> = (0..1_500).map(|index| item(&format!("/a/{index}/b"), 1, 10)).collect();
         assert_eq!(
-            (Batching::Subtree.batch_count(&subtree), Batching::Single.batch_count(&subtree)),
+            size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]),
+            1,
+            "a large item is alone"
+        );
+        assert_eq!(
+            size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]),
+            2,
+            "another queue is another batch"
+        );
+        assert_eq!(size(&[]), 1);
+        let subtree: Vec<_> = (0..1_500)
+            .map(|index| item(&format!("/a/{index}/b"), 1, 10))
+            .collect();
+        assert_eq!(
+            (
+                Batching::Subtree.batch_count(&subtree),
+                Batching::Single.batch_count(&subtree)
+            ),
             (2, 1_500)
         );
     }
@@ -507,7 +645,11 @@ mod tests {
             plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),
             plan_digest(("d", "local:ann"), &delete, std::slice::from_ref(&one)),
             plan_digest(("c", "local:bob"), &delete, std::slice::from_ref(&one)),
-            plan_digest(("c", "local:ann"), &BulkAction::DeadLetter {}, std::slice::from_ref(&one)),
+            plan_digest(
+                ("c", "local:ann"),
+                &BulkAction::DeadLetter {},
+                std::slice::from_ref(&one),
+            ),
             plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&other)),
             plan_digest(("c", "local:ann"), &delete, &[one.clone(), other]),
         ]);

@@ -52,28 +52,49 @@ impl BulkRun {
     pub(super) async fn run(self) {
         let mut queue: VecDeque<&BulkItem> = self.job.items.iter().collect();
         let batching = self.job.batching;
-        let mut state = RunState { consecutive_failures: 0, attempts: 0, batch_limit: batching.max_items() };
+        let mut state = RunState {
+            consecutive_failures: 0,
+            attempts: 0,
+            batch_limit: batching.max_items(),
+        };
         let (end, reason) = loop {
             if queue.is_empty() {
                 break (BulkState::Done, None);
             }
             if self.job.is_stopping() {
-                break (BulkState::Stopped, Some("it was stopped by a user".to_owned()));
+                break (
+                    BulkState::Stopped,
+                    Some("it was stopped by a user".to_owned()),
+                );
             }
             if self.context.app.stop.is_cancelled() {
-                break (BulkState::Stopped, Some("the console was stopped".to_owned()));
+                break (
+                    BulkState::Stopped,
+                    Some("the console was stopped".to_owned()),
+                );
             }
             let Some(revision) = self.live_revision().await else {
-                break (BulkState::Broken, Some("the cluster was not live for a minute".to_owned()));
+                break (
+                    BulkState::Broken,
+                    Some("the cluster was not live for a minute".to_owned()),
+                );
             };
-            let count = batching.next_batch(queue.iter().copied()).min(state.batch_limit);
+            let count = batching
+                .next_batch(queue.iter().copied())
+                .min(state.batch_limit);
             let batch: Vec<&BulkItem> = queue.drain(..count).collect();
             let actions = batch.iter().map(|item| item.action.clone()).collect();
             let mut postponed = Vec::new();
-            if let Err(reason) = self.run_batch(revision, actions, &mut postponed, &mut state).await {
+            if let Err(reason) = self
+                .run_batch(revision, actions, &mut postponed, &mut state)
+                .await
+            {
                 break (BulkState::Broken, Some(reason));
             }
-            let postponed = batch.into_iter().rev().filter(|item| postponed.contains(&item.action));
+            let postponed = batch
+                .into_iter()
+                .rev()
+                .filter(|item| postponed.contains(&item.action));
             postponed.for_each(|item| queue.push_front(item));
         };
         self.job.end(end, reason);
@@ -81,12 +102,20 @@ impl BulkRun {
 
     async fn live_revision(&self) -> Option<Arc<Revision>> {
         let is_live = |revision: &Revision| revision.info.status.allows_actions();
-        let revision = self.context.fresh_revision(&self.job.items.first()?.action).await;
+        let revision = self
+            .context
+            .fresh_revision(&self.job.items.first()?.action)
+            .await;
         if is_live(&revision) {
             return Some(revision);
         }
         let waiting = self.context.mirror.wait_for(LIVE_TIMEOUT, is_live);
-        self.context.app.stop.run_until_cancelled(waiting).await.filter(|revision| is_live(revision))
+        self.context
+            .app
+            .stop
+            .run_until_cancelled(waiting)
+            .await
+            .filter(|revision| is_live(revision))
     }
 
     /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Adds the actions to try later
@@ -111,10 +140,15 @@ impl BulkRun {
             };
             let plan = match plan {
                 Ok(plan) => plan,
-                Err(refusal) => return self.record_failure(state, self.paths_of(&batch), None, &refusal),
+                Err(refusal) => {
+                    return self.record_failure(state, self.paths_of(&batch), None, &refusal);
+                }
             };
             // Actions may have been frozen since the job started, or the role of the person may have changed.
-            let checked = self.context.check_role().and_then(|()| self.context.check_plan(&plan));
+            let checked = self
+                .context
+                .check_role()
+                .and_then(|()| self.context.check_plan(&plan));
             if let Err(refusal) = checked {
                 self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
                 return Err(refusal.detail);
@@ -123,7 +157,9 @@ impl BulkRun {
             reach("batch").await;
             let mut execution = match self.execution(plan, state.attempts).await {
                 Ok(execution) => execution,
-                Err(refusal) => return self.record_failure(state, self.paths_of(&batch), None, &refusal),
+                Err(refusal) => {
+                    return self.record_failure(state, self.paths_of(&batch), None, &refusal);
+                }
             };
             let verdict = execution.execute(&self.context).await;
             let audit_id = &execution.entry.audit_id;
@@ -131,10 +167,15 @@ impl BulkRun {
                 Ok(Ok(commit)) => {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
-                    self.paths_of(&batch).for_each(|path| self.add_committed(path, audit_id, &commit));
+                    self.paths_of(&batch)
+                        .for_each(|path| self.add_committed(path, audit_id, &commit));
                     // Wait for the mirror, because a restore is planned on the result of the previous transaction.
-                    if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
-                        let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, &commit);
+                    if matches!(
+                        self.job.plan.action,
+                        BulkAction::Delete {} | BulkAction::Restore {}
+                    ) {
+                        let is_mirrored =
+                            |revision: &Revision| execution.is_mirrored(revision, &commit);
                         let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
                         self.context.app.stop.run_until_cancelled(waiting).await;
                     }
@@ -142,7 +183,12 @@ impl BulkRun {
                 }
                 Ok(Err(Failure::Refused { refusal, path })) => {
                     let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
-                        return self.record_failure(state, self.paths_of(&batch), Some(audit_id), &refusal);
+                        return self.record_failure(
+                            state,
+                            self.paths_of(&batch),
+                            Some(audit_id),
+                            &refusal,
+                        );
                     };
                     if let Some(target) = batch.remove(index).target() {
                         self.record_failure(state, [&target.path], Some(audit_id), &refusal)?;
@@ -158,7 +204,12 @@ impl BulkRun {
                 Ok(Err(Failure::Unknown { .. } | Failure::Undecidable)) => {
                     for path in self.paths_of(&batch) {
                         let detail = Some("the connection was lost; see the audit log".to_owned());
-                        self.job.add_result(result(path, BulkOutcome::Unknown, detail, Some(audit_id)));
+                        self.job.add_result(result(
+                            path,
+                            BulkOutcome::Unknown,
+                            detail,
+                            Some(audit_id),
+                        ));
                     }
                     return Err("the outcome of a batch is unknown; see the audit log".to_owned());
                 }
@@ -184,12 +235,15 @@ impl BulkRun {
         let paths = permission::affected_paths(&plan);
         let permit = match self.permit.subset(self.context.name(), &paths) {
             Some(permit) => permit,
-            None => app.authorizer.transfer_permit(principal, &self.permit, paths)?,
+            None => app
+                .authorizer
+                .transfer_permit(principal, &self.permit, paths)?,
         };
         let key = format!("{}/{attempt}", self.request.idempotency_key);
         let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
         let audit_id = operation_id(self.context.name(), &digests, &key);
-        let mut execution = Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
+        let mut execution =
+            Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
         execution.entry.detail = Some(job_detail(&self.job.plan.digest));
         if execution.restored.is_empty() {
             execution.entry.path = Some(execution.plan.subject.to_string());
@@ -210,10 +264,18 @@ impl BulkRun {
         // Steps after the failed one were not executed, so this can time out.
         let is_mirrored = |revision: &Revision| {
             touches.iter().all(|(path, version)| {
-                revision.tree.get(path).is_none_or(|znode| znode.stat().version != *version)
+                revision
+                    .tree
+                    .get(path)
+                    .is_none_or(|znode| znode.stat().version != *version)
             })
         };
-        Some(self.context.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await)
+        Some(
+            self.context
+                .mirror
+                .wait_for(MIRROR_TIMEOUT, is_mirrored)
+                .await,
+        )
     }
 
     /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
@@ -226,7 +288,9 @@ impl BulkRun {
         let mut plans: Vec<Plan> = Vec::new();
         batch.retain(|action| {
             // A restoration is planned only once.
-            let Some(target) = action.target() else { return true };
+            let Some(target) = action.target() else {
+                return true;
+            };
             let planned = self.plan(revision, vec![action.clone()]);
             let is_unchanged = planned.is_ok();
             match planned {
@@ -239,7 +303,9 @@ impl BulkRun {
             && let Ok(session) = open_session(&self.context.cluster.config).await
         {
             for (path, refusal) in changed_znodes(&session, &plans).await {
-                let Some(index) = affected_index(batch, &path) else { continue };
+                let Some(index) = affected_index(batch, &path) else {
+                    continue;
+                };
                 batch.remove(index);
                 changed.push((path, refusal));
             }
@@ -249,7 +315,9 @@ impl BulkRun {
 
     /// The items of a batch. A restoration stands for the whole subtree.
     fn paths_of<'a>(&'a self, batch: &'a [Action]) -> impl Iterator<Item = &'a ZnodePath> {
-        batch.iter().map(|action| action.path().unwrap_or(&self.job.plan.subject))
+        batch
+            .iter()
+            .map(|action| action.path().unwrap_or(&self.job.plan.subject))
     }
 
     /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
@@ -260,7 +328,9 @@ impl BulkRun {
         audit_id: Option<&str>,
         refusal: &Refusal,
     ) -> Result<(), String> {
-        paths.into_iter().for_each(|path| self.add_refused(path, audit_id, refusal));
+        paths
+            .into_iter()
+            .for_each(|path| self.add_refused(path, audit_id, refusal));
         if refused_outcome(refusal.code) == BulkOutcome::Changed {
             return Ok(());
         }
@@ -268,7 +338,10 @@ impl BulkRun {
         if state.consecutive_failures < MAX_CONSECUTIVE_FAILURES {
             return Ok(());
         }
-        Err(format!("{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}", refusal.detail))
+        Err(format!(
+            "{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}",
+            refusal.detail
+        ))
     }
 
     fn add_committed(&self, path: &ZnodePath, audit_id: &str, commit: &Commit) {
@@ -278,25 +351,51 @@ impl BulkRun {
             Some((_, refusal)) => return self.add_refused(path, Some(audit_id), refusal),
             None => commit.warning.clone(),
         };
-        let created = commit.created.iter().find(|(old, _)| old == path).map(|(_, new)| new.clone());
+        let created = commit
+            .created
+            .iter()
+            .find(|(old, _)| old == path)
+            .map(|(_, new)| new.clone());
         let result = result(path, BulkOutcome::Done, detail, Some(audit_id));
         self.job.add_result(BulkResult { created, ..result });
     }
 
     fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
-        let result = result(path, refused_outcome(refusal.code), Some(refusal.detail.clone()), audit_id);
-        self.job.add_result(BulkResult { code: Some(refusal.code), ..result });
+        let result = result(
+            path,
+            refused_outcome(refusal.code),
+            Some(refusal.detail.clone()),
+            audit_id,
+        );
+        self.job.add_result(BulkResult {
+            code: Some(refusal.code),
+            ..result
+        });
     }
 }
 
-fn result(path: &ZnodePath, outcome: BulkOutcome, detail: Option<String>, id: Option<&str>) -> BulkResult {
+fn result(
+    path: &ZnodePath,
+    outcome: BulkOutcome,
+    detail: Option<String>,
+    id: Option<&str>,
+) -> BulkResult {
     let audit_id = id.map(str::to_owned);
-    BulkResult { path: path.clone(), outcome, code: None, detail, created: None, audit_id }
+    BulkResult {
+        path: path.clone(),
+        outcome,
+        code: None,
+        detail,
+        created: None,
+        audit_id,
+    }
 }
 
 /// The planned znodes that have changed, with the refusals that this causes.
 async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
-    let znodes = plans.iter().flat_map(|plan| plan.identities.iter().map(move |znode| (plan, znode)));
+    let znodes = plans
+        .iter()
+        .flat_map(|plan| plan.identities.iter().map(move |znode| (plan, znode)));
     let checks = znodes.map(|(plan, znode)| async move {
         // Errors are ignored, because the execution checks the znode again.
         let stat = session.stat(&znode.path).await.ok()?;
@@ -305,10 +404,15 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
             (Some(stat), Some([change])) => change.verify(&stat).err()?.into(),
             (Some(stat), _) => verify_identity(znode, &stat, znode.version).err()?,
         };
-        let Failure::Refused { refusal, .. } = failure else { return None };
+        let Failure::Refused { refusal, .. } = failure else {
+            return None;
+        };
         Some((znode.path.clone(), refusal))
     });
-    pipelined(checks.collect()).filter_map(std::future::ready).collect().await
+    pipelined(checks.collect())
+        .filter_map(std::future::ready)
+        .collect()
+        .await
 }
 
 /// Changed items are expected in a running queue, so they are not failures.
@@ -331,7 +435,9 @@ fn refused_outcome(code: RefusalCode) -> BulkOutcome {
 fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
     let parent = znode.parent();
     let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {
-        batch.iter().position(|action| action.target().is_some_and(|target| matches(&target.path)))
+        batch
+            .iter()
+            .position(|action| action.target().is_some_and(|target| matches(&target.path)))
     };
     index_of(&|path| path == znode)
         .or_else(|| index_of(&|path| path.name() == znode.name() || parent.as_ref() == Some(path)))

@@ -8,11 +8,19 @@ use crate::auth::settings::{Token, User};
 use crate::auth::tests::{LOCALHOST, headers};
 
 fn settings(mode: AuthMode) -> Auth {
-    let user =
-        |password, role| User { password: Phc::hash(password).unwrap(), role, approver: false, idle: None };
+    let user = |password, role| User {
+        password: Phc::hash(password).unwrap(),
+        role,
+        approver: false,
+        idle: None,
+    };
     let users = BTreeMap::from([("ann".to_owned(), user("correct horse", Role::Operator))]);
     let expires = Timestamp(clock::now().0 + 60_000);
-    let token = |name: &str, expires| Token { name: name.into(), role: Role::Viewer, expires };
+    let token = |name: &str, expires| Token {
+        name: name.into(),
+        role: Role::Viewer,
+        expires,
+    };
     let tokens = BTreeMap::from([
         (sha256(b"t0ken"), token("ci", expires)),
         (sha256(b"old"), token("old", Timestamp(1))),
@@ -20,7 +28,11 @@ fn settings(mode: AuthMode) -> Auth {
     Auth {
         mode,
         loopback_role: Role::Admin,
-        users: if mode == AuthMode::Static { users } else { BTreeMap::new() },
+        users: if mode == AuthMode::Static {
+            users
+        } else {
+            BTreeMap::new()
+        },
         tokens,
         proxy: None,
         oidc: None,
@@ -31,11 +43,23 @@ fn settings(mode: AuthMode) -> Auth {
 
 fn new_authenticator(auth: Auth) -> Authenticator {
     let folder = tempfile::tempdir().unwrap();
-    Authenticator::new(auth, Cookies::default(), vec!["10.0.0.0/8".parse().unwrap()], folder.path()).unwrap()
+    Authenticator::new(
+        auth,
+        Cookies::default(),
+        vec!["10.0.0.0/8".parse().unwrap()],
+        folder.path(),
+    )
+    .unwrap()
 }
 
-async fn sign_in(authenticator: &Authenticator, name: &str, password: &str) -> Result<Principal, Refusal> {
-    authenticator.sign_in(name, Zeroizing::new(password.to_owned()), LOCALHOST).await
+async fn sign_in(
+    authenticator: &Authenticator,
+    name: &str,
+    password: &str,
+) -> Result<Principal, Refusal> {
+    authenticator
+        .sign_in(name, Zeroizing::new(password.to_owned()), LOCALHOST)
+        .await
 }
 
 #[tokio::test]
@@ -43,17 +67,28 @@ async fn password_login_starts_session() {
     let authenticator = new_authenticator(settings(AuthMode::Static));
     let sign_in = |name, password| sign_in(&authenticator, name, password);
     let known_name = sign_in("ann", "wrong").await.unwrap_err();
-    assert_eq!(known_name, sign_in("bob", "wrong").await.unwrap_err(), "the error reveals which names exist");
+    assert_eq!(
+        known_name,
+        sign_in("bob", "wrong").await.unwrap_err(),
+        "the error reveals which names exist"
+    );
     let ann = sign_in("ann", "correct horse").await.unwrap();
-    assert_eq!((ann.subject.as_str(), ann.role), ("local:ann", Role::Operator));
+    assert_eq!(
+        (ann.subject.as_str(), ann.role),
+        ("local:ann", Role::Operator)
+    );
     let id = authenticator.start_session(ann, "a browser").unwrap();
-    let authenticate = |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
+    let authenticate =
+        |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
     let name = authenticator.cookies.session_name();
     let cookie = format!("other=1; {name}={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
     assert!(authenticator.is_valid(&ann));
-    for invalid in [format!("{name}={id}0"), format!("__Host-{name}={id}"), format!("{name}={id}; {name}=x")]
-    {
+    for invalid in [
+        format!("{name}={id}0"),
+        format!("__Host-{name}={id}"),
+        format!("{name}={id}; {name}=x"),
+    ] {
         assert_eq!(authenticate(&[("cookie", &invalid)]), Ok(None), "{invalid}");
     }
     assert_eq!(authenticate(&[]), Ok(None));
@@ -70,20 +105,28 @@ async fn login_time_does_not_reveal_user_names() {
     const TRIALS: usize = 15;
     let mut auth = settings(AuthMode::Static);
     let ann = auth.users["ann"].clone();
-    auth.users.extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
+    auth.users
+        .extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
     let authenticator = new_authenticator(auth);
     let mut times = [Vec::new(), Vec::new()];
     // Alternate, so that other load on the machine affects both equally.
     for number in 0..TRIALS {
         for (times, kind) in times.iter_mut().zip(["known", "unknown"]) {
             let start = Instant::now();
-            assert!(sign_in(&authenticator, &format!("{kind}{number}"), "wrong wrong").await.is_err());
+            assert!(
+                sign_in(&authenticator, &format!("{kind}{number}"), "wrong wrong")
+                    .await
+                    .is_err()
+            );
             times.push(start.elapsed().as_secs_f64());
         }
     }
     // Load only adds time, so the fastest trials are the closest to the work itself.
     let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
-    assert!((0.6..1.67).contains(&(known / unknown)), "{known} s for known names, {unknown} s for others");
+    assert!(
+        (0.6..1.67).contains(&(known / unknown)),
+        "{known} s for known names, {unknown} s for others"
+    );
 }
 
 #[tokio::test]
@@ -94,12 +137,20 @@ async fn role_change_ends_session() {
     let id = authenticator.start_session(ann, "a browser").unwrap();
     let ann = authenticator.sessions.find(&id, LOCALHOST).unwrap();
     let bearer = headers(&[("authorization", "Bearer t0ken")]);
-    let program = authenticator.authenticate(&bearer, LOCALHOST).unwrap().unwrap();
+    let program = authenticator
+        .authenticate(&bearer, LOCALHOST)
+        .unwrap()
+        .unwrap();
     let mut auth = Auth::clone(&authenticator.auth());
     assert_eq!(authenticator.reload(&auth), Ok(0));
-    assert!(authenticator.is_valid(&ann) && authenticator.is_valid(&program), "nothing changed");
+    assert!(
+        authenticator.is_valid(&ann) && authenticator.is_valid(&program),
+        "nothing changed"
+    );
     auth.users.get_mut("ann").unwrap().role = Role::Viewer;
-    auth.tokens.values_mut().for_each(|token| token.role = Role::Operator);
+    auth.tokens
+        .values_mut()
+        .for_each(|token| token.role = Role::Operator);
     assert!(authenticator.has_current_role(&ann) && authenticator.has_current_role(&program));
     assert_eq!(authenticator.reload(&auth), Ok(1));
     assert!(!authenticator.is_valid(&ann) && !authenticator.is_valid(&program));
@@ -110,7 +161,10 @@ async fn role_change_ends_session() {
     authenticator.reload(&auth).unwrap();
     assert!(sign_in().await.is_err());
     auth.mode = AuthMode::None;
-    assert!(authenticator.reload(&auth).is_err(), "the mode needs a restart");
+    assert!(
+        authenticator.reload(&auth).is_err(),
+        "the mode needs a restart"
+    );
 }
 
 #[tokio::test]
@@ -120,7 +174,11 @@ async fn reload_during_login_requires_new_login() {
     let ann = sign_in().await.unwrap();
     let mut auth = Auth::clone(&authenticator.auth());
     auth.users.get_mut("ann").unwrap().role = Role::Viewer;
-    assert_eq!(authenticator.reload(&auth), Ok(0), "the session does not exist yet");
+    assert_eq!(
+        authenticator.reload(&auth),
+        Ok(0),
+        "the session does not exist yet"
+    );
     assert_eq!(authenticator.start_session(ann, "a browser"), None);
     let ann = sign_in().await.unwrap();
     assert_eq!(authenticator.sessions.list_for(&ann), []);
@@ -131,10 +189,21 @@ async fn reload_during_login_requires_new_login() {
 fn tokens_are_identified_by_hash_not_name() {
     let authenticator = new_authenticator(settings(AuthMode::Static));
     let bearer = |text: &str| headers(&[("authorization", &format!("Bearer {text}"))]);
-    let identify = |text: &str| authenticator.authenticate(&bearer(text), LOCALHOST).unwrap().unwrap();
+    let identify = |text: &str| {
+        authenticator
+            .authenticate(&bearer(text), LOCALHOST)
+            .unwrap()
+            .unwrap()
+    };
     let mut auth = Auth::clone(&authenticator.auth());
     let token = auth.tokens[&sha256(b"t0ken")].clone();
-    auth.tokens.insert(sha256(b"n3w"), Token { role: Role::Operator, ..token.clone() });
+    auth.tokens.insert(
+        sha256(b"n3w"),
+        Token {
+            role: Role::Operator,
+            ..token.clone()
+        },
+    );
     authenticator.reload(&auth).unwrap();
     let (old, new) = (identify("t0ken"), identify("n3w"));
     assert_eq!((old.role, new.role), (Role::Viewer, Role::Operator));
@@ -142,7 +211,10 @@ fn tokens_are_identified_by_hash_not_name() {
     auth.tokens.remove(&sha256(b"t0ken"));
     auth.tokens.insert(sha256(b"n3wer"), token);
     authenticator.reload(&auth).unwrap();
-    assert!(!authenticator.is_valid(&old) && authenticator.is_valid(&new), "a replaced token is invalid");
+    assert!(
+        !authenticator.is_valid(&old) && authenticator.is_valid(&new),
+        "a replaced token is invalid"
+    );
 }
 
 #[test]
@@ -150,15 +222,30 @@ fn proxy_principal_expires_and_ends_on_role_change() {
     let mut auth = settings(AuthMode::None);
     (auth.mode, auth.proxy) = (AuthMode::Proxy, Some(proxy::tests::config()));
     let authenticator = new_authenticator(auth.clone());
-    let ann = Principal { mode: AuthMode::Proxy, ..Principal::loopback(LOCALHOST, Role::Admin) };
-    let long_ago = Instant::now().checked_sub(Authenticator::PROXY_STREAM_LIFETIME).unwrap();
+    let ann = Principal {
+        mode: AuthMode::Proxy,
+        ..Principal::loopback(LOCALHOST, Role::Admin)
+    };
+    let long_ago = Instant::now()
+        .checked_sub(Authenticator::PROXY_STREAM_LIFETIME)
+        .unwrap();
     authenticator.config.write().external_roles_changed_at = long_ago;
     assert!(authenticator.is_valid(&ann));
-    assert!(!authenticator.is_valid(&Principal { role_checked_at: long_ago, ..ann.clone() }));
+    assert!(!authenticator.is_valid(&Principal {
+        role_checked_at: long_ago,
+        ..ann.clone()
+    }));
     auth.proxy.as_mut().unwrap().roles = Default::default();
-    assert_eq!(authenticator.reload(&auth), Ok(0), "proxy users have no session");
+    assert_eq!(
+        authenticator.reload(&auth),
+        Ok(0),
+        "proxy users have no session"
+    );
     assert!(!authenticator.is_valid(&ann));
-    assert!(authenticator.is_valid(&Principal { role_checked_at: Instant::now(), ..ann.clone() }));
+    assert!(authenticator.is_valid(&Principal {
+        role_checked_at: Instant::now(),
+        ..ann.clone()
+    }));
 }
 
 #[test]
@@ -166,9 +253,22 @@ fn token_is_valid_until_it_expires() {
     let authenticator = new_authenticator(settings(AuthMode::Static));
     let authenticate =
         |value: &str| authenticator.authenticate(&headers(&[("authorization", value)]), LOCALHOST);
-    assert_eq!(authenticate("Bearer t0ken").unwrap().unwrap().subject, "token:ci");
-    for wrong in ["Bearer old", "Bearer t0ken2", "t0ken", "Basic dDBrZW4=", "Bearer "] {
-        assert_eq!(authenticate(wrong).unwrap_err().code, RefusalCode::NotSignedIn, "{wrong}");
+    assert_eq!(
+        authenticate("Bearer t0ken").unwrap().unwrap().subject,
+        "token:ci"
+    );
+    for wrong in [
+        "Bearer old",
+        "Bearer t0ken2",
+        "t0ken",
+        "Basic dDBrZW4=",
+        "Bearer ",
+    ] {
+        assert_eq!(
+            authenticate(wrong).unwrap_err().code,
+            RefusalCode::NotSignedIn,
+            "{wrong}"
+        );
     }
 }
 

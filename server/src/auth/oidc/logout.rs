@@ -43,11 +43,18 @@ impl Provider {
 
     fn check_rate(&self) -> Result<(), Error> {
         let mut tokens = self.logout_tokens.lock();
-        if tokens.window_start.is_none_or(|start| start.elapsed() >= Duration::from_secs(1)) {
+        if tokens
+            .window_start
+            .is_none_or(|start| start.elapsed() >= Duration::from_secs(1))
+        {
             (tokens.window_start, tokens.tokens_in_window) = (Some(Instant::now()), 0);
         }
         tokens.tokens_in_window += 1;
-        if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND { Err(Error::Busy) } else { Ok(()) }
+        if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND {
+            Err(Error::Busy)
+        } else {
+            Ok(())
+        }
     }
 
     fn mark_used(&self, id: &str) -> Result<(), Error> {
@@ -55,7 +62,9 @@ impl Provider {
         let lifetime = Duration::from_secs(
             MAX_AGE_SECONDS.unsigned_abs() + 2 * Self::MAX_CLOCK_SKEW_SECONDS.unsigned_abs(),
         );
-        tokens.used.retain(|_, used_at| used_at.elapsed() < lifetime);
+        tokens
+            .used
+            .retain(|_, used_at| used_at.elapsed() < lifetime);
         if tokens.used.len() >= MAX_REMEMBERED_TOKENS {
             return Err(Error::Busy);
         }
@@ -68,14 +77,20 @@ impl Provider {
 
 /// Logout tokens have no nonce, unlike ID tokens.
 fn reject_nonce(nonce: Option<&Nonce>) -> Result<(), String> {
-    if nonce.is_some() { Err("it has a nonce".to_owned()) } else { Ok(()) }
+    if nonce.is_some() {
+        Err("it has a nonce".to_owned())
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns the id of the token.
 fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
     let invalid = |why: &str| Error::Token(why.to_owned());
     let additional = &claims.additional_claims().all;
-    let event = additional.get("events").and_then(|events| events.get(LOGOUT_EVENT));
+    let event = additional
+        .get("events")
+        .and_then(|events| events.get(LOGOUT_EVENT));
     if !event.is_some_and(Value::is_object) {
         return Err(invalid("not a logout token"));
     }
@@ -83,6 +98,9 @@ fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
     if !(-Provider::MAX_CLOCK_SKEW_SECONDS..=MAX_AGE_SECONDS).contains(&age) {
         return Err(invalid("expired"));
     }
-    let id = additional.get("jti").and_then(Value::as_str).filter(|id| !id.is_empty());
+    let id = additional
+        .get("jti")
+        .and_then(Value::as_str)
+        .filter(|id| !id.is_empty());
     id.ok_or_else(|| invalid("missing `jti`"))
 }

@@ -21,8 +21,9 @@ use crate::telemetry::error_chain;
 const ENTRIES_PER_CHUNK: usize = 500;
 
 const COLUMNS: [&str; 21] = [
-    "seq", "at", "audit_id", "phase", "cluster", "who", "subject", "role", "address", "kind", "path",
-    "reason", "ticket", "czxid", "version", "session", "outcome", "detail", "created", "plan", "hash",
+    "seq", "at", "audit_id", "phase", "cluster", "who", "subject", "role", "address", "kind",
+    "path", "reason", "ticket", "czxid", "version", "session", "outcome", "detail", "created",
+    "plan", "hash",
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -58,7 +59,11 @@ impl Format {
         let mut bytes = Vec::new();
         for (index, entry) in entries.iter().enumerate() {
             if self == Self::Json {
-                bytes.extend(if first && index == 0 { b"\n".as_slice() } else { b",\n" });
+                bytes.extend(if first && index == 0 {
+                    b"\n".as_slice()
+                } else {
+                    b",\n"
+                });
             }
             // Writing an entry as JSON cannot fail.
             bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
@@ -81,16 +86,25 @@ pub(in crate::http) async fn export(
             "an export contains all matching entries; leave out `after` and `limit`",
         ));
     }
-    let format = query.format.ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
+    let format = query
+        .format
+        .ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
     // Read the first chunk before the response starts, to report an unreadable log as an error.
     let mut chunks = Box::pin(chunks(app, principal, filter, format));
-    let first = chunks.try_next().await.map_err(|error| read_error(&error))?;
+    let first = chunks
+        .try_next()
+        .await
+        .map_err(|error| read_error(&error))?;
     let rest = chunks.inspect_err(|error| {
         tracing::error!(error = %error_chain(error), "an export of the audit log was interrupted");
     });
     let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
-    let time: String = clock::now().to_string().chars().filter(char::is_ascii_alphanumeric).collect();
+    let time: String = clock::now()
+        .to_string()
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .collect();
     let (media_type, extension) = format.file_type();
     let headers = file_headers(media_type, &format!("zooscope-audit-{time}.{extension}"));
     Ok((headers, body).into_response())
@@ -106,15 +120,27 @@ fn chunks(
     stream::try_unfold(Some((filter, true)), move |state| {
         let (app, principal) = (app.clone(), principal.clone());
         async move {
-            let Some((filter, first)) = state else { return Ok(None) };
+            let Some((filter, first)) = state else {
+                return Ok(None);
+            };
             let mut page = app.audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
-            page.items.iter_mut().for_each(|entry| redact(&app, &principal, entry));
+            page.items
+                .iter_mut()
+                .for_each(|entry| redact(&app, &principal, entry));
             let mut bytes = if first { format.header() } else { Vec::new() };
             bytes.extend(format.format_entries(&page.items, first));
             if page.next.is_none() && format == Format::Json {
                 bytes.extend(b"\n]\n");
             }
-            let rest = page.next.map(|next| (Filter { after: Some(next), ..filter }, false));
+            let rest = page.next.map(|next| {
+                (
+                    Filter {
+                        after: Some(next),
+                        ..filter
+                    },
+                    false,
+                )
+            });
             Ok(Some((bytes, rest)))
         }
     })
@@ -161,7 +187,9 @@ fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
 /// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. Existing apostrophes are doubled, so that cells
 /// can be read back.
 fn escape_formula(mut cell: String) -> String {
-    const PREFIXES: [char; 12] = ['=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠'];
+    const PREFIXES: [char; 12] = [
+        '=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠',
+    ];
     if cell.starts_with(PREFIXES) {
         cell.insert(0, '\'');
     }
@@ -175,9 +203,13 @@ mod tests {
     use super::*;
 
     fn read_back(bytes: &[u8]) -> Vec<Vec<String>> {
-        let mut reader = csv::ReaderBuilder::new().has_headers(false).from_reader(bytes);
+        let mut reader = csv::ReaderBuilder::new()
+            .has_headers(false)
+            .from_reader(bytes);
         let records = reader.records().map(|record| record.unwrap());
-        records.map(|record| record.iter().map(str::to_owned).collect()).collect()
+        records
+            .map(|record| record.iter().map(str::to_owned).collect())
+            .collect()
     }
 
     proptest! {
@@ -199,7 +231,14 @@ mod tests {
 
     #[test]
     fn formula_is_escaped() {
-        let bytes = csv(std::iter::once(["=1+1".to_owned(), "a\r\n\"b\"".to_owned(), "-1".to_owned()]));
-        assert_eq!(String::from_utf8(bytes).unwrap(), "\"'=1+1\",\"a\r\n\"\"b\"\"\",\"'-1\"\r\n");
+        let bytes = csv(std::iter::once([
+            "=1+1".to_owned(),
+            "a\r\n\"b\"".to_owned(),
+            "-1".to_owned(),
+        ]));
+        assert_eq!(
+            String::from_utf8(bytes).unwrap(),
+            "\"'=1+1\",\"a\r\n\"\"b\"\"\",\"'-1\"\r\n"
+        );
     }
 }

@@ -7,8 +7,8 @@ use futures::stream::FuturesUnordered;
 use krb5_gss::kerberos::asn1::{self, Authenticator, EncryptedData, KdcRep, KdcReqBody, PaData};
 use krb5_gss::kerberos::messages::{
     KEY_USAGE_AS_REP_ENC_PART, KEY_USAGE_PA_ENC_TIMESTAMP, KEY_USAGE_TGS_REP_ENC_PART,
-    KEY_USAGE_TGS_REQ_PA_TGS_REQ, MSG_AS_REQ, MSG_TGS_REQ, PADATA_ENC_TIMESTAMP, PADATA_TGS_REQ, PVNO,
-    TAG_AS_REP, TAG_AS_REQ, TAG_TGS_REP, TAG_TGS_REQ,
+    KEY_USAGE_TGS_REQ_PA_TGS_REQ, MSG_AS_REQ, MSG_TGS_REQ, PADATA_ENC_TIMESTAMP, PADATA_TGS_REQ,
+    PVNO, TAG_AS_REP, TAG_AS_REQ, TAG_TGS_REP, TAG_TGS_REQ,
 };
 use krb5_gss::kerberos::{crypto, util};
 use krb5_gss::{Etype, KdcTransport as _, KerberosError, TokioKdcTransport};
@@ -45,15 +45,20 @@ impl KerberosLogin {
         let service = format!("krbtgt/{}", self.realm);
         let body = self.request_body(&service, keys.iter().map(|key| key.cipher))?;
         let encoded_body = asn1::encode_kdc_req_body(&body);
-        let request =
-            |proof: Option<&[u8]>| asn1::encode_kdc_req(PVNO, MSG_AS_REQ, TAG_AS_REQ, proof, &encoded_body);
+        let request = |proof: Option<&[u8]>| {
+            asn1::encode_kdc_req(PVNO, MSG_AS_REQ, TAG_AS_REQ, proof, &encoded_body)
+        };
         let find_key = |cipher: i32| keys.iter().find(|key| key.cipher as i32 == cipher);
 
         let mut reply = self.send(&request(None)).await?;
         if let Ok(error) = asn1::decode_krb_error(&reply)
             && error.error_code == PREAUTH_REQUIRED
         {
-            let key = error.etype_info.iter().find_map(|(cipher, _)| find_key(*cipher)).or(keys.first());
+            let key = error
+                .etype_info
+                .iter()
+                .find_map(|(cipher, _)| find_key(*cipher))
+                .or(keys.first());
             let proof = encrypted_timestamp(key.ok_or(LoginError::NoCommonCipher)?)?;
             reply = self.send(&request(Some(&proof))).await?;
         }
@@ -61,9 +66,13 @@ impl KerberosLogin {
         let reply = self.decode_reply(&reply, TAG_AS_REP, &service)?;
         let key = find_key(reply.enc_part.etype).ok_or(LoginError::NoCommonCipher)?;
         // Without pre-authentication, this is the first use of the key.
-        let secret =
-            crypto::decrypt(key.cipher, &key.bytes, KEY_USAGE_AS_REP_ENC_PART, &reply.enc_part.cipher)
-                .map_err(|_| LoginError::WrongKey(self.with_realm(&self.name)))?;
+        let secret = crypto::decrypt(
+            key.cipher,
+            &key.bytes,
+            KEY_USAGE_AS_REP_ENC_PART,
+            &reply.enc_part.cipher,
+        )
+        .map_err(|_| LoginError::WrongKey(self.with_realm(&self.name)))?;
         to_ticket(&body, reply, &secret)
     }
 
@@ -74,7 +83,10 @@ impl KerberosLogin {
         service: &str,
     ) -> Result<Ticket, LoginError> {
         let key = &granting.session_key;
-        let body = KdcReqBody { cname: None, ..self.request_body(service, SESSION_CIPHERS.into_iter())? };
+        let body = KdcReqBody {
+            cname: None,
+            ..self.request_body(service, SESSION_CIPHERS.into_iter())?
+        };
         let encoded_body = asn1::encode_kdc_req_body(&body);
 
         let (ctime, cusec) = util::utc_now_with_micros();
@@ -89,12 +101,20 @@ impl KerberosLogin {
             seq_number: None,
         });
         let authenticator = encrypt(key, KEY_USAGE_TGS_REQ_PA_TGS_REQ, &authenticator)?;
-        let proof = pa_data(PADATA_TGS_REQ, asn1::encode_ap_req(&granting.encoded, &authenticator));
+        let proof = pa_data(
+            PADATA_TGS_REQ,
+            asn1::encode_ap_req(&granting.encoded, &authenticator),
+        );
 
-        let request = asn1::encode_kdc_req(PVNO, MSG_TGS_REQ, TAG_TGS_REQ, Some(&proof), &encoded_body);
+        let request =
+            asn1::encode_kdc_req(PVNO, MSG_TGS_REQ, TAG_TGS_REQ, Some(&proof), &encoded_body);
         let reply = self.decode_reply(&self.send(&request).await?, TAG_TGS_REP, service)?;
-        let secret =
-            crypto::decrypt(key.cipher, &key.bytes, KEY_USAGE_TGS_REP_ENC_PART, &reply.enc_part.cipher)?;
+        let secret = crypto::decrypt(
+            key.cipher,
+            &key.bytes,
+            KEY_USAGE_TGS_REP_ENC_PART,
+            &reply.enc_part.cipher,
+        )?;
         to_ticket(&body, reply, &secret)
     }
 
@@ -145,7 +165,9 @@ impl KerberosLogin {
     }
 
     fn decode_reply(&self, reply: &[u8], tag: u8, service: &str) -> Result<KdcRep, LoginError> {
-        let Ok(error) = asn1::decode_krb_error(reply) else { return Ok(asn1::decode_kdc_rep(reply, tag)?) };
+        let Ok(error) = asn1::decode_krb_error(reply) else {
+            return Ok(asn1::decode_kdc_rep(reply, tag)?);
+        };
 
         let principal = self.with_realm(&self.name);
         Err(match error.error_code {
@@ -169,13 +191,18 @@ impl KerberosLogin {
 /// `secret` is the decrypted part of the reply.
 fn to_ticket(request: &KdcReqBody, reply: KdcRep, secret: &[u8]) -> Result<Ticket, LoginError> {
     let secret = asn1::decode_enc_kdc_rep_part(secret)?;
-    let is_for_service =
-        request.sname.as_ref().is_some_and(|name| name.name_string == secret.sname.name_string);
+    let is_for_service = request
+        .sname
+        .as_ref()
+        .is_some_and(|name| name.name_string == secret.sname.name_string);
     if secret.nonce != request.nonce || !is_for_service {
         return Err(LoginError::ForeignReply);
     }
 
-    Ok(Ticket { encoded: reply.ticket_der, session_key: Key::new(secret.key.keytype, secret.key.keyvalue)? })
+    Ok(Ticket {
+        encoded: reply.ticket_der,
+        session_key: Key::new(secret.key.keytype, secret.key.keyvalue)?,
+    })
 }
 
 fn encrypted_timestamp(key: &Key) -> Result<Vec<u8>, LoginError> {
@@ -184,17 +211,27 @@ fn encrypted_timestamp(key: &Key) -> Result<Vec<u8>, LoginError> {
     let timestamp = asn1::tlv_seq(&[seconds, asn1::ctx_int(1, microseconds)].concat());
 
     let encrypted = encrypt(key, KEY_USAGE_PA_ENC_TIMESTAMP, &timestamp)?;
-    Ok(pa_data(PADATA_ENC_TIMESTAMP, asn1::encode_enc_data(&encrypted)))
+    Ok(pa_data(
+        PADATA_ENC_TIMESTAMP,
+        asn1::encode_enc_data(&encrypted),
+    ))
 }
 
 /// A list with one entry.
 fn pa_data(padata_type: i32, padata_value: Vec<u8>) -> Vec<u8> {
-    asn1::tlv_seq(&asn1::encode_pa_data(&PaData { padata_type, padata_value }))
+    asn1::tlv_seq(&asn1::encode_pa_data(&PaData {
+        padata_type,
+        padata_value,
+    }))
 }
 
 fn encrypt(key: &Key, usage: u32, plaintext: &[u8]) -> Result<EncryptedData, LoginError> {
     let cipher = crypto::encrypt(key.cipher, &key.bytes, usage, plaintext)?;
-    Ok(EncryptedData { etype: key.cipher as i32, kvno: None, cipher })
+    Ok(EncryptedData {
+        etype: key.cipher as i32,
+        kvno: None,
+        cipher,
+    })
 }
 
 fn checksum(key: &Key, body: &[u8]) -> Vec<u8> {
@@ -206,7 +243,11 @@ fn checksum(key: &Key, body: &[u8]) -> Vec<u8> {
         Etype::Aes256CtsHmacSha384192 => 20,
     };
     let usage = crypto::usage_constant(KEY_USAGE_TGS_REQ_CHECKSUM, CHECKSUM_KEY);
-    let mut mac = crypto::hmac_for(key.cipher, &crypto::dk_for(key.cipher, &key.bytes, &usage), body);
+    let mut mac = crypto::hmac_for(
+        key.cipher,
+        &crypto::dk_for(key.cipher, &key.bytes, &usage),
+        body,
+    );
     mac.truncate(key.cipher.mac_len());
 
     let mac = asn1::tlv_ctx(1, &asn1::tlv(TAG_OCTET_STRING, &mac));

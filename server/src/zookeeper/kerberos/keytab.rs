@@ -17,24 +17,35 @@ const VERSION_BYTES: usize = 2;
 pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>, String> {
     let shown = path.display();
     let file = Zeroizing::new(read_private_bytes(path)?);
-    let keytab = Keytab::parse(&without_holes(&file)).map_err(|_| format!("`{shown}` is not a keytab"))?;
+    let keytab =
+        Keytab::parse(&without_holes(&file)).map_err(|_| format!("`{shown}` is not a keytab"))?;
 
     let is_own = |entry: &KeytabEntry| entry.principal == name && entry.realm == realm;
     let (mut own, others): (Vec<_>, Vec<_>) = keytab.entries.into_iter().partition(is_own);
     // The version has only 8 bits here, so the time of the export comes first.
     own.sort_by_key(|entry| Reverse((entry.etype as i32, entry.timestamp, entry.kvno)));
     own.dedup_by_key(|entry| entry.etype);
-    let keys: Vec<Key> =
-        own.into_iter().filter_map(|entry| Key::new(entry.etype as i32, entry.key).ok()).collect();
+    let keys: Vec<Key> = own
+        .into_iter()
+        .filter_map(|entry| Key::new(entry.etype as i32, entry.key).ok())
+        .collect();
     if !keys.is_empty() {
         return Ok(keys);
     }
 
-    let others: BTreeSet<String> =
-        others.iter().map(|entry| format!("`{}@{}`", entry.principal, entry.realm)).collect();
+    let others: BTreeSet<String> = others
+        .iter()
+        .map(|entry| format!("`{}@{}`", entry.principal, entry.realm))
+        .collect();
     let others: Vec<String> = others.into_iter().take(MAX_LISTED_PRINCIPALS).collect();
-    let hint = if others.is_empty() { String::new() } else { format!(", but for {}", others.join(", ")) };
-    Err(format!("`{shown}` has no AES key for `{name}@{realm}`{hint}"))
+    let hint = if others.is_empty() {
+        String::new()
+    } else {
+        format!(", but for {}", others.join(", "))
+    };
+    Err(format!(
+        "`{shown}` has no AES key for `{name}@{realm}`{hint}"
+    ))
 }
 
 /// `ktremove` leaves holes, which have a negative length. `krb5_gss` (0.2.0) stops reading at the first one.

@@ -10,7 +10,10 @@ const MAX_INCLUDE_DEPTH: u32 = 4;
 /// The addresses in the files of `KRB5_CONFIG`, or in the default file. At least one.
 pub(super) fn find_kdcs(realm: &str) -> Result<Vec<String>, String> {
     let files = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| DEFAULT_FILE.to_owned());
-    let kdcs: Vec<String> = files.split(':').flat_map(|file| read_kdcs(Path::new(file), realm, 0)).collect();
+    let kdcs: Vec<String> = files
+        .split(':')
+        .flat_map(|file| read_kdcs(Path::new(file), realm, 0))
+        .collect();
     if kdcs.is_empty() {
         return Err(format!(
             "`{files}` cannot be read or names no KDC for the realm {realm}, and DNS is not searched; write kdc = [\"HOST:88\"]"
@@ -28,15 +31,28 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
     let mut kdcs = Vec::new();
     // The section, and the names of the open braces.
     let mut position: Vec<&str> = Vec::new();
-    for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
+    for line in text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(['#', ';']))
+    {
         if let Some(included) = included_files(line) {
-            kdcs.extend(included.iter().flat_map(|file| read_kdcs(file, realm, depth + 1)));
-        } else if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            kdcs.extend(
+                included
+                    .iter()
+                    .flat_map(|file| read_kdcs(file, realm, depth + 1)),
+            );
+        } else if let Some((section, _)) =
+            line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+        {
             position = vec![section];
         } else if line.starts_with('}') {
             position.pop();
         } else if let Some((key, value)) = line.split_once('=') {
-            match (key.trim(), value.split_whitespace().next().unwrap_or_default()) {
+            match (
+                key.trim(),
+                value.split_whitespace().next().unwrap_or_default(),
+            ) {
                 (name, "{") => position.push(name),
                 // A URL is a proxy for HTTPS.
                 ("kdc", address) if position == ["realms", realm] && !address.contains("://") => {
@@ -53,8 +69,12 @@ fn included_files(line: &str) -> Option<Vec<PathBuf>> {
     match line.split_once(char::is_whitespace)? {
         ("include", file) => Some(vec![file.trim().into()]),
         ("includedir", directory) => {
-            let entries = fs::read_dir(directory.trim()).into_iter().flatten().flatten();
-            let included = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_included));
+            let entries = fs::read_dir(directory.trim())
+                .into_iter()
+                .flatten()
+                .flatten();
+            let included =
+                entries.filter(|entry| entry.file_name().to_str().is_some_and(is_included));
             let mut files: Vec<PathBuf> = included.map(|entry| entry.path()).collect();
             files.sort();
             Some(files)
@@ -65,7 +85,9 @@ fn included_files(line: &str) -> Option<Vec<PathBuf>> {
 
 /// Leaves out the backups of editors and package managers.
 fn is_included(name: &str) -> bool {
-    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    let is_plain = name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
     is_plain || (name.ends_with(".conf") && !name.starts_with('.'))
 }
 
@@ -76,7 +98,10 @@ mod tests {
     #[test]
     fn only_kdcs_of_the_realm_are_found() {
         let folder = tempfile::tempdir().unwrap();
-        let (main, directory) = (folder.path().join("krb5.conf"), folder.path().join("conf.d"));
+        let (main, directory) = (
+            folder.path().join("krb5.conf"),
+            folder.path().join("conf.d"),
+        );
         let realm_with = |kdc: &str| format!("[realms]\nA.TEST = {{\nkdc = {kdc}\n}}\n");
         fs::create_dir(&directory).unwrap();
         fs::write(directory.join("site.conf"), realm_with("included")).unwrap();
@@ -100,7 +125,10 @@ mod tests {
               }";
         fs::write(&main, format!("includedir {}\n{text}", directory.display())).unwrap();
 
-        assert_eq!(read_kdcs(&main, "A.TEST", 0), ["included", "first:750", "[::1]:88"]);
+        assert_eq!(
+            read_kdcs(&main, "A.TEST", 0),
+            ["included", "first:750", "[::1]:88"]
+        );
         assert_eq!(read_kdcs(&main, "C.TEST", 0), [""; 0]);
     }
 }

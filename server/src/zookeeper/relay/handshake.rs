@@ -55,7 +55,9 @@ pub(super) enum ConnectFailure {
         "the server closed the TLS connection; it may have no quorum, or need another client certificate in [cluster.tls]"
     )]
     ClosedAfterTls,
-    #[error("the port expects TLS; write tcp+tls:// before the server and set `ca` in [cluster.tls]")]
+    #[error(
+        "the port expects TLS; write tcp+tls:// before the server and set `ca` in [cluster.tls]"
+    )]
     TlsRequired,
     #[error(
         "the server accepts the connection and does not answer; it hangs, or this is not ZooKeeper's client port"
@@ -81,7 +83,10 @@ impl Upstream {
     /// Sends the client's `ConnectRequest` and logs in with Kerberos, if configured. Returns the connection and the `ConnectResponse`.
     ///
     /// The client can give up at any moment, so each step first records the failure that would explain a timeout.
-    pub(super) async fn handshake(&self, request: &[u8]) -> Result<(ServerStream, Vec<u8>), ConnectFailure> {
+    pub(super) async fn handshake(
+        &self,
+        request: &[u8],
+    ) -> Result<(ServerStream, Vec<u8>), ConnectFailure> {
         let mut server = self.connect(|failure| self.record_failure(failure)).await?;
         let Some(login) = &self.kerberos else {
             let response = self.request_session(&mut server, request).await?;
@@ -114,7 +119,9 @@ impl Upstream {
             Ok(response) if response.starts_with(&PROTOCOL_VERSION) => return Ok(response),
             Ok(_) => ConnectFailure::NotZooKeeper,
             Err(_) if self.tls.is_some() => return Err(ConnectFailure::ClosedAfterTls),
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => ConnectFailure::NotZooKeeper,
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                ConnectFailure::NotZooKeeper
+            }
             Err(_) => ConnectFailure::Closed,
         };
 
@@ -129,25 +136,39 @@ impl Upstream {
     ) -> Result<ServerStream, ConnectFailure> {
         let Server { host, port, .. } = &self.server;
         on_step(&ConnectFailure::LookupTimeout);
-        let addresses = lookup_host((host.as_str(), *port)).await.map_err(ConnectFailure::UnknownHost)?;
+        let addresses = lookup_host((host.as_str(), *port))
+            .await
+            .map_err(ConnectFailure::UnknownHost)?;
         let addresses: Vec<SocketAddr> = addresses.collect();
 
         on_step(&ConnectFailure::Timeout);
         let stream = timeout(TCP_TIMEOUT, TcpStream::connect(addresses.as_slice())).await;
-        let stream = stream.map_err(|_| ConnectFailure::Timeout)?.map_err(|error| match error.kind() {
-            io::ErrorKind::ConnectionRefused => ConnectFailure::Refused,
-            _ => ConnectFailure::Unreachable(error),
-        })?;
-        stream.set_nodelay(true).map_err(ConnectFailure::Unreachable)?;
+        let stream = stream
+            .map_err(|_| ConnectFailure::Timeout)?
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::ConnectionRefused => ConnectFailure::Refused,
+                _ => ConnectFailure::Unreachable(error),
+            })?;
+        stream
+            .set_nodelay(true)
+            .map_err(ConnectFailure::Unreachable)?;
 
         on_step(&ConnectFailure::Silent);
-        let Some(tls) = &self.tls else { return Ok(Either::Left(stream)) };
-        let name = ServerName::try_from(host.clone()).map_err(|_| ConnectFailure::InvalidServerName)?;
-        tls.connect(name, stream).await.map(Either::Right).map_err(|error| match tls_error(&error) {
-            Some(rustls::Error::InvalidCertificate(_)) => ConnectFailure::UntrustedCertificate(error),
-            Some(rustls::Error::AlertReceived(_)) => ConnectFailure::ClosedAfterTls,
-            _ => ConnectFailure::NoTls(error),
-        })
+        let Some(tls) = &self.tls else {
+            return Ok(Either::Left(stream));
+        };
+        let name =
+            ServerName::try_from(host.clone()).map_err(|_| ConnectFailure::InvalidServerName)?;
+        tls.connect(name, stream)
+            .await
+            .map(Either::Right)
+            .map_err(|error| match tls_error(&error) {
+                Some(rustls::Error::InvalidCertificate(_)) => {
+                    ConnectFailure::UntrustedCertificate(error)
+                }
+                Some(rustls::Error::AlertReceived(_)) => ConnectFailure::ClosedAfterTls,
+                _ => ConnectFailure::NoTls(error),
+            })
     }
 }
 
@@ -158,7 +179,13 @@ async fn diagnose(server: &Server) -> Option<ConnectFailure> {
     }
 
     let mut status = String::new();
-    let query = async { server.send_word("srvr", MAX_SRVR_BYTES).await?.read_to_string(&mut status).await };
+    let query = async {
+        server
+            .send_word("srvr", MAX_SRVR_BYTES)
+            .await?
+            .read_to_string(&mut status)
+            .await
+    };
     timeout(PROBE_TIMEOUT, query).await.ok();
 
     if status.contains("not currently serving requests") {
@@ -168,18 +195,28 @@ async fn diagnose(server: &Server) -> Option<ConnectFailure> {
     } else if status.contains("Mode: ") || status.contains("not in the whitelist") {
         Some(ConnectFailure::SessionRefused)
     } else {
-        let speaks_tls = timeout(PROBE_TIMEOUT, speaks_tls(server)).await.unwrap_or(false);
+        let speaks_tls = timeout(PROBE_TIMEOUT, speaks_tls(server))
+            .await
+            .unwrap_or(false);
         speaks_tls.then_some(ConnectFailure::TlsRequired)
     }
 }
 
 /// Starts a handshake that trusts no certificate, and looks at how it fails.
 async fn speaks_tls(server: &Server) -> bool {
-    let Ok(name) = ServerName::try_from(server.host.clone()) else { return false };
-    let Ok(stream) = TcpStream::connect((server.host.as_str(), server.port)).await else { return false };
-    let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    let Ok(name) = ServerName::try_from(server.host.clone()) else {
+        return false;
+    };
+    let Ok(stream) = TcpStream::connect((server.host.as_str(), server.port)).await else {
+        return false;
+    };
+    let config = ClientConfig::builder()
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth();
 
-    let handshake = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+    let handshake = TlsConnector::from(Arc::new(config))
+        .connect(name, stream)
+        .await;
     handshake.is_err_and(|error| {
         matches!(
             tls_error(&error),

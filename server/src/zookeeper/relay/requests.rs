@@ -29,7 +29,9 @@ pub(super) async fn forward_requests(
     loop {
         let mut request = match read_frame(&mut client, MAX_REQUEST_BYTES).await {
             Ok(request) => request,
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return server.shutdown().await,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                return server.shutdown().await;
+            }
             Err(error) => return Err(error),
         };
 
@@ -43,7 +45,10 @@ pub(super) async fn forward_requests(
 
 /// Stops at the end of the transaction, whose header has no valid operation.
 fn replace_create2(request: &mut [u8]) -> Option<()> {
-    let mut fields = Fields { request, position: 0 };
+    let mut fields = Fields {
+        request,
+        position: 0,
+    };
     let _xid = fields.int()?;
     if fields.int()? != MULTI {
         return None;
@@ -52,7 +57,8 @@ fn replace_create2(request: &mut [u8]) -> Option<()> {
     loop {
         let operation = fields.int()?;
         if operation == CREATE2 {
-            fields.request[fields.position - 4..fields.position].copy_from_slice(&CREATE.to_be_bytes());
+            fields.request[fields.position - 4..fields.position]
+                .copy_from_slice(&CREATE.to_be_bytes());
         }
         // The rest of the header is a flag and an error code.
         fields.position += 5;

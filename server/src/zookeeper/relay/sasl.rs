@@ -11,10 +11,15 @@ const XID: i32 = 1;
 const MAX_REPLY_BYTES: usize = 64 * 1024;
 
 /// The three rounds of RFC 4752.
-pub(super) async fn log_in(server: &mut ServerStream, exchange: &Exchange) -> Result<(), LoginError> {
+pub(super) async fn log_in(
+    server: &mut ServerStream,
+    exchange: &Exchange,
+) -> Result<(), LoginError> {
     let refused = || LoginError::TicketRefused(exchange.service.clone());
 
-    let proof = send_token(server, &exchange.request).await.ok_or_else(refused)?;
+    let proof = send_token(server, &exchange.request)
+        .await
+        .ok_or_else(refused)?;
     if proof.is_empty() {
         return Err(LoginError::NoSasl);
     }
@@ -28,7 +33,12 @@ pub(super) async fn log_in(server: &mut ServerStream, exchange: &Exchange) -> Re
 
 /// Returns the server's token. `None` if the server returns an error or closes the connection.
 async fn send_token(server: &mut ServerStream, token: &[u8]) -> Option<Vec<u8>> {
-    let request = [&XID.to_be_bytes()[..], &SASL.to_be_bytes(), &with_length(token)].concat();
+    let request = [
+        &XID.to_be_bytes()[..],
+        &SASL.to_be_bytes(),
+        &with_length(token),
+    ]
+    .concat();
     write_frame(server, &request).await.ok()?;
 
     let reply = read_frame(server, MAX_REPLY_BYTES).await.ok()?;

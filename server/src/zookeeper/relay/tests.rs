@@ -31,8 +31,18 @@ async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64
             tokio::spawn(serve(stream, misbehavior, counter.clone()));
         }
     });
-    let options = ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes: 4 * 1024 * 1024 };
-    (SessionHandle::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
+    let options = ConnectOptions {
+        connect,
+        tls: None,
+        credentials: None,
+        max_reply_bytes: 4 * 1024 * 1024,
+    };
+    (
+        SessionHandle::open(&options, Duration::from_secs(15))
+            .await
+            .unwrap(),
+        accepted,
+    )
 }
 
 fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
@@ -43,7 +53,16 @@ fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
 fn event(path: usize) -> Vec<u8> {
     let length = i32::try_from(path).unwrap().to_be_bytes();
     let path = format!("/{}", "x".repeat(path - 1));
-    reply(EVENT_XID, &[&1_i32.to_be_bytes()[..], &3_i32.to_be_bytes(), &length, path.as_bytes()].concat())
+    reply(
+        EVENT_XID,
+        &[
+            &1_i32.to_be_bytes()[..],
+            &3_i32.to_be_bytes(),
+            &length,
+            path.as_bytes(),
+        ]
+        .concat(),
+    )
 }
 
 async fn serve(
@@ -52,8 +71,14 @@ async fn serve(
     accepted: Arc<AtomicU64>,
 ) -> std::io::Result<()> {
     read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
-    let session =
-        [&[0; 4][..], &15_000_i32.to_be_bytes(), &7_i64.to_be_bytes(), &16_i32.to_be_bytes(), &[1; 16], &[0]];
+    let session = [
+        &[0; 4][..],
+        &15_000_i32.to_be_bytes(),
+        &7_i64.to_be_bytes(),
+        &16_i32.to_be_bytes(),
+        &[1; 16],
+        &[0],
+    ];
     stream.write_all(&with_length(&session.concat())).await?;
     loop {
         let request = read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
@@ -88,7 +113,10 @@ async fn serve(
 
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or("0 kB");
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .unwrap_or("0 kB");
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
@@ -108,9 +136,15 @@ async fn invalid_reply_length_ends_the_connection() {
         let _watch = session.watch().await.unwrap();
         wait_until_disconnected(&session).await;
         // Some of the data is in the socket buffers of the kernel.
-        assert!(accepted.load(Ordering::Relaxed) < 16 * 1024 * 1024, "{length}");
+        assert!(
+            accepted.load(Ordering::Relaxed) < 16 * 1024 * 1024,
+            "{length}"
+        );
         let after = resident_kib();
-        assert!(after < before + 48 * 1024, "{length}: {before} KiB before, {after} KiB after");
+        assert!(
+            after < before + 48 * 1024,
+            "{length}: {before} KiB before, {after} KiB after"
+        );
     }
 }
 
@@ -127,7 +161,11 @@ async fn unread_events_are_limited() {
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
     assert!(forwarded < EVENTS, "the relay accepted all events");
-    assert!(resident_kib() < before + 64 * 1024, "{before} KiB before, {} KiB after", resident_kib());
+    assert!(
+        resident_kib() < before + 64 * 1024,
+        "{before} KiB before, {} KiB after",
+        resident_kib()
+    );
     // The client receives the forwarded events, then the loss of the connection.
     let mut received = 0;
     while let WatchEvent::Znode { .. } = watch.next().await {
@@ -153,7 +191,10 @@ async fn read_events_are_not_delayed() {
     let (session, _) = open_session(Misbehavior::Events(EVENTS)).await;
     let mut watch = session.watch().await.unwrap();
     for number in 0..EVENTS {
-        assert!(matches!(watch.next().await, WatchEvent::Znode { .. }), "{number}");
+        assert!(
+            matches!(watch.next().await, WatchEvent::Znode { .. }),
+            "{number}"
+        );
     }
     assert_eq!(session.connection_state(), ConnectionState::Connected);
 }
@@ -165,7 +206,10 @@ async fn dropped_session_closes_its_port() {
     drop(session);
     let start = Instant::now();
     while TcpStream::connect(address).await.is_ok() {
-        assert!(start.elapsed() < Duration::from_secs(5), "the port is still open");
+        assert!(
+            start.elapsed() < Duration::from_secs(5),
+            "the port is still open"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

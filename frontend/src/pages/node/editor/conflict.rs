@@ -22,19 +22,44 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         if is_deleted.get() {
             return Some((text::DELETED_MEANWHILE.to_owned(), text::COPY_UNSAVED));
         }
-        let (merge, original, current) = (editor.merge.read(), editor.original.read(), editor.current.read());
-        let has_conflict = merge.as_ref()?.regions.iter().any(|region| region.merged().is_none());
+        let (merge, original, current) = (
+            editor.merge.read(),
+            editor.original.read(),
+            editor.current.read(),
+        );
+        let has_conflict = merge
+            .as_ref()?
+            .regions
+            .iter()
+            .any(|region| region.merged().is_none());
         let (original, current) = (original.as_ref()?.stat, current.as_ref()?.stat);
         let title = if original.czxid == current.czxid {
-            text::saved_meanwhile(editor.author.read().as_deref(), current.version, original.version)
+            text::saved_meanwhile(
+                editor.author.read().as_deref(),
+                current.version,
+                original.version,
+            )
         } else {
             text::RECREATED_MEANWHILE.to_owned()
         };
-        Some((title, if has_conflict { text::CONFLICT } else { text::MERGED }))
+        Some((
+            title,
+            if has_conflict {
+                text::CONFLICT
+            } else {
+                text::MERGED
+            },
+        ))
     });
     dynamic(move || {
         let (title, body) = texts.get()?;
-        Some(problem_banner(Level::Warn, "editor-conflict", &title, body, ().into_any()))
+        Some(problem_banner(
+            Level::Warn,
+            "editor-conflict",
+            &title,
+            body,
+            ().into_any(),
+        ))
     })
 }
 
@@ -48,7 +73,8 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
                 let (is_first, is_last) = (index == 0, index + 1 == regions.len());
                 return unchanged_rows(&region.original.lines, &mut numbers, is_first, is_last);
             }
-            let lines = [&region.original, &region.theirs, &region.yours].map(|version| &version.lines[..]);
+            let lines =
+                [&region.original, &region.theirs, &region.yours].map(|version| &version.lines[..]);
             let has_conflict = region.merged().is_none();
             let choice = has_conflict.then(|| choice_row(index, region, editor.choices));
             view! { {merge_row(if has_conflict { "conflict" } else { "" }, lines, &mut numbers)} {choice} }
@@ -77,10 +103,17 @@ fn merge_head(editor: Editor) -> impl IntoView {
 }
 
 /// Only the lines near a change are shown.
-fn unchanged_rows(lines: &[String], numbers: &mut [usize; 3], is_first: bool, is_last: bool) -> AnyView {
+fn unchanged_rows(
+    lines: &[String],
+    numbers: &mut [usize; 3],
+    is_first: bool,
+    is_last: bool,
+) -> AnyView {
     let folded = folded_range(DiffKind::Same, lines.len(), is_first, is_last);
     let start = merge_row("", [&lines[..folded.start]; 3], numbers);
-    numbers.iter_mut().for_each(|number| *number += folded.len());
+    numbers
+        .iter_mut()
+        .for_each(|number| *number += folded.len());
     let end = merge_row("", [&lines[folded.end..]; 3], numbers);
     let label = text::many(folded.len() as u64, "unchanged line", "unchanged lines");
     let note = (!folded.is_empty()).then(|| footnote(label));
@@ -91,7 +124,11 @@ fn unchanged_rows(lines: &[String], numbers: &mut [usize; 3], is_first: bool, is
 fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize; 3]) -> AnyView {
     let cell = |index: usize| {
         let is_changed = index > 0 && versions[index] != versions[0];
-        let (class, sign) = if is_changed { ("diff-line changed", "±") } else { ("diff-line", "") };
+        let (class, sign) = if is_changed {
+            ("diff-line changed", "±")
+        } else {
+            ("diff-line", "")
+        };
         let line = |text: &String| {
             numbers[index] += 1;
             diff_line(class, numbers[index] - 1, sign, text)
@@ -106,7 +143,10 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize
 
 fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>) -> AnyView {
     let option = |label: &'static str, testid: &'static str, text: &RegionText| {
-        let choice = StoredValue::new(Choice { region: region.clone(), text: text.clone() });
+        let choice = StoredValue::new(Choice {
+            region: region.clone(),
+            text: text.clone(),
+        });
         let is_chosen = move || choice.with_value(|choice| choices.read().contains(choice));
         let choose = move |_| {
             let choice = choice.get_value();
