@@ -166,7 +166,8 @@ pub(crate) async fn lock_timeline(
     TimeRange { from, to }: TimeRange,
     limit: usize,
 ) -> Result<LockTimeline> {
-    let (cluster, path) = (cluster_url(cluster), encode(path, true));
+    let cluster = cluster_url(cluster);
+    let path = encode(path, true);
     get(&format!(
         "{cluster}/history/lock?path={path}&from={from}&to={to}&limit={limit}"
     ))
@@ -179,7 +180,8 @@ pub(crate) async fn contention(
     by: ContentionBy,
     limit: usize,
 ) -> Result<ContentionMap> {
-    let (cluster, by) = (cluster_url(cluster), json_name(&by));
+    let cluster = cluster_url(cluster);
+    let by = json_name(&by);
     get(&format!(
         "{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}"
     ))

@@ -120,7 +120,8 @@ pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
 pub(crate) fn latest_response<T: Send + Sync + 'static, R: Future<Output = T> + 'static>(
     signal: RwSignal<T>,
 ) -> impl Fn(R) {
-    let (last_sent, last_shown) = (StoredValue::new(0_u64), StoredValue::new(0));
+    let last_sent = StoredValue::new(0_u64);
+    let last_shown = StoredValue::new(0);
     move |request| {
         let number = last_sent.get_value() + 1;
         last_sent.set_value(number);

@@ -33,7 +33,8 @@ fn search(directory: &Path, found: &mut Vec<String>, files: &mut usize) {
 #[test]
 fn text_never_becomes_markup() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut found, mut files) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut files = 0;
     for directory in ["src", "../assets/js"] {
         search(&root.join(directory), &mut found, &mut files);
     }

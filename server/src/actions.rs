@@ -233,7 +233,8 @@ impl ActionContext {
         &self,
         digest: &str,
     ) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
-        let (actions, principal) = (&self.actions, &self.principal);
+        let actions = &self.actions;
+        let principal = &self.principal;
         let key = (
             digest.to_owned(),
             self.name().to_owned(),
@@ -257,12 +258,12 @@ impl ActionContext {
         plan: &Plan,
         request: &ExecuteRequest,
     ) -> Result<(Permit, Option<String>), ExecuteError> {
-        let (app, principal, cluster) = (&self.app, &self.principal, self.name());
+        let app = &self.app;
+        let principal = &self.principal;
+        let cluster = self.name();
         app.authorizer.check_safeguards(principal, plan, cluster)?;
-        let (reason, ticket) = (
-            request.reason.trim(),
-            request.ticket.as_deref().map(str::trim),
-        );
+        let reason = request.reason.trim();
+        let ticket = request.ticket.as_deref().map(str::trim);
         let approval = ApprovalRequest {
             cluster,
             plan,
@@ -276,10 +277,8 @@ impl ActionContext {
             confirmed: plan.confirm.accepts(&request.confirm),
             approved: lease.is_some(),
         };
-        let (permissions, paths) = (
-            Permission::for_action(&plan.action),
-            permission::affected_paths(plan),
-        );
+        let permissions = Permission::for_action(&plan.action);
+        let paths = permission::affected_paths(plan);
         let permit =
             app.authorizer
                 .authorize(principal, &permissions, &paths, cluster, &justification);
@@ -302,7 +301,8 @@ impl ActionContext {
                 Err(ExecuteError::AwaitsApproval(Box::new(body)))
             }
             Err(refusal) => {
-                let (subject, action) = (&principal.subject, plan.action.name());
+                let subject = &principal.subject;
+                let action = plan.action.name();
                 tracing::warn!(subject, cluster, action, code = ?refusal.code, "an action was refused");
                 Err(refusal.into())
             }
@@ -323,10 +323,8 @@ impl ActionContext {
 
     /// Checks the permission for the paths that an action names.
     fn check_action(&self, action: &Action) -> Result<(), Refusal> {
-        let (permissions, paths) = (
-            Permission::for_action(action),
-            permission::named_paths(action),
-        );
+        let permissions = Permission::for_action(action);
+        let paths = permission::named_paths(action);
         let authorizer = &self.app.authorizer;
         if paths.is_empty() {
             return authorizer.check_anywhere(&self.principal, &permissions, self.name());
@@ -345,10 +343,8 @@ impl ActionContext {
 
     /// Checks the permission for all affected paths, and returns the requirements of the policy.
     fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
-        let (permissions, paths) = (
-            Permission::for_action(&plan.action),
-            permission::affected_paths(plan),
-        );
+        let permissions = Permission::for_action(&plan.action);
+        let paths = permission::affected_paths(plan);
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;
         authorizer.check_safeguards(&self.principal, plan, self.name())?;
@@ -360,7 +356,8 @@ impl ActionContext {
         action: &Action,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let (kind, path) = (action.name(), action.path());
+        let kind = action.name();
+        let path = action.path();
         self.app
             .audit
             .record_if_denied(&self.principal, kind, Some(self.name()), path, result)

@@ -119,7 +119,9 @@ impl Alerts {
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
             let client = http_client::new()?;
             let mut outbox = Outbox::open(data_dir, receiver, queue);
-            let (own, metrics, stop) = (receiver.clone(), metrics.clone(), stop.clone());
+            let own = receiver.clone();
+            let metrics = metrics.clone();
+            let stop = stop.clone();
             tasks.spawn(async move {
                 stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &metrics))
                     .await;
@@ -161,7 +163,8 @@ impl Alerts {
             );
             if queue.try_send(body).is_err() {
                 self.metrics.alerts_failed.inc();
-                let (host, incident) = (&receiver.host, alert.incident);
+                let host = &receiver.host;
+                let incident = alert.incident;
                 tracing::error!(
                     host,
                     incident,
@@ -176,7 +179,8 @@ pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> 
     let subject = FindingSubject::Directory(ZnodePath::root());
     let sentence = "This is a test. Nothing is wrong.".to_owned();
     let finding = Finding::new("test", Severity::Info, subject, sentence, Vec::new());
-    let (since, finding) = (clock::now(), &finding);
+    let since = clock::now();
+    let finding = &finding;
     let alert = Alert {
         cluster,
         incident: 0,
@@ -295,10 +299,8 @@ impl Outbox {
         let room = QUEUE_LENGTH.saturating_sub(self.pending.len());
         self.pending
             .extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
-        let (file, json) = (
-            self.file.clone(),
-            serde_json::to_vec(&self.pending).unwrap_or_default(),
-        );
+        let file = self.file.clone();
+        let json = serde_json::to_vec(&self.pending).unwrap_or_default();
         if let Ok(Err(error)) =
             tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json)).await
         {

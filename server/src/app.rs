@@ -286,7 +286,8 @@ impl VisibleCluster {
             .recorder
             .lock_records(lock.clone(), from, to)
             .await?;
-        let (path, visibility) = (lock.clone(), self.visibility.clone());
+        let path = lock.clone();
+        let visibility = self.visibility.clone();
         let timeline = tokio::task::spawn_blocking(move || {
             let revision =
                 VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);

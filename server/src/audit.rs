@@ -465,7 +465,8 @@ impl DenialLimit {
     /// Returns how many denials were suppressed since the last recorded one; `None` if the next one is suppressed too.
     fn admit(&mut self, now: Timestamp) -> Option<u32> {
         if self.window_start.millis_until(now) >= Self::MINUTE_MS || now < self.window_start {
-            (self.window_start, self.recorded) = (now, 0);
+            self.window_start = now;
+            self.recorded = 0;
         }
         if self.recorded >= Self::PER_MINUTE {
             self.suppressed = self.suppressed.saturating_add(1);

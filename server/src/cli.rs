@@ -200,7 +200,8 @@ async fn show(
         client.wait_for_mirror().await?;
     }
 
-    let (mut shown, mut is_watching) = (None, false);
+    let mut shown = None;
+    let mut is_watching = false;
     loop {
         // The past does not depend on the mirror, and a running watch continues with a warning.
         let accepts = |source: &Source| {
@@ -220,7 +221,8 @@ async fn show(
                 if !flags.watch || !has_reader || failure.is_some() {
                     return failure.map_or(Ok(()), Err);
                 }
-                (shown, is_watching) = (state, true);
+                shown = state;
+                is_watching = true;
             }
         }
         tokio::time::sleep(WATCH_INTERVAL).await;

@@ -63,7 +63,8 @@ impl<K: Clone + Eq + Hash, V: Clone> LeaseStore<K, V> {
             .get_mut(&key)
             .filter(|entry| !entry.is_leased)?;
         entry.is_leased = true;
-        let (id, value) = (entry.id, entry.value.clone());
+        let id = entry.id;
+        let value = entry.value.clone();
         values.change_count += 1;
         Some(Lease {
             store: self,

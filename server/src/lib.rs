@@ -126,7 +126,9 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         .map(config::Certificate::read)
         .transpose()?;
     let (app, actions) = start(config, address).await?;
-    let (stop, tasks, limits) = (&app.stop, &app.tasks, || ConnectionLimits::new(&app.config));
+    let stop = &app.stop;
+    let tasks = &app.tasks;
+    let limits = || ConnectionLimits::new(&app.config);
     tasks.spawn(reload::reload_on_sighup(app.clone(), actions.clone()));
     tokio::spawn(stop_on_signal(app.clone()));
     if let Some(listener) = ops_listener {
@@ -231,7 +233,8 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         &stop,
     );
     let alerts = Arc::new(alerts.map_err(Error::Alerts)?);
-    let (mut clusters, mut mirrors) = (Vec::new(), HashMap::new());
+    let mut clusters = Vec::new();
+    let mut mirrors = HashMap::new();
     for cluster in &config.clusters {
         let (writer, mirror) = mirror::create(cluster, &config.limits, config.thresholds);
         recipes.add_mirror(mirror.clone());

@@ -276,10 +276,8 @@ fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
 }
 
 async fn test_alert(config: &Config) -> anyhow::Result<()> {
-    let (cluster, public_url) = (
-        &config.clusters[0].name,
-        config.public_url(config.listen.address),
-    );
+    let cluster = &config.clusters[0].name;
+    let public_url = config.public_url(config.listen.address);
     let mut failed = 0;
     for receiver in &config.alerts {
         let host = &receiver.host;

@@ -22,7 +22,8 @@ pub struct Metrics {
 
 impl Metrics {
     pub fn count_action(&self, entry: &AuditEntry, outcome: &str) {
-        let (cluster, kind) = (entry.cluster.clone(), entry.kind.clone());
+        let cluster = entry.cluster.clone();
+        let kind = entry.kind.clone();
         let labels = vec![
             ("cluster", cluster),
             ("kind", kind),

@@ -23,7 +23,8 @@ fn main() -> ExitCode {
         });
         return ExitCode::SUCCESS;
     }
-    let (mut selected, mut update_readme) = (Vec::new(), false);
+    let mut selected = Vec::new();
+    let mut update_readme = false;
     for argument in arguments {
         match argument.as_str() {
             // Added by Cargo.

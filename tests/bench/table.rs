@@ -27,7 +27,8 @@ impl Row {
         target: impl Into<String>,
         met: bool,
     ) -> Self {
-        let (name, target) = (name.into(), target.into());
+        let name = name.into();
+        let target = target.into();
         Self {
             name,
             measured,

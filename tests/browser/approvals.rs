@@ -18,7 +18,8 @@ const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
 
 /// Opens the lock as `ann`, and the approvals as another user.
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
-    let (ann, other) = (Browser::start().await, Browser::start().await);
+    let ann = Browser::start().await;
+    let other = Browser::start().await;
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
     open_as(&other, console, approver, "approvals").await;
     (ann, other)

@@ -22,7 +22,8 @@ async fn private_znodes_are_locked_without_invented_values() {
         "",
     )
     .await;
-    let (console, browser) = (&fixture.console, Browser::start().await);
+    let console = &fixture.console;
+    let browser = Browser::start().await;
     let client = private::client(&fixture.zookeeper.connect()).await;
     for directory in ["/app/lock", "/app/queue"] {
         zookeeper::put(&client, directory, b"").await;
@@ -114,7 +115,8 @@ async fn fallback_is_shown_with_the_age_of_its_scan() {
         "",
     )
     .await;
-    let (console, browser) = (&fixture.console, Browser::start().await);
+    let console = &fixture.console;
+    let browser = Browser::start().await;
 
     open_screen(&browser, console, "locks").await;
     browser

@@ -138,7 +138,8 @@ async fn running_bulk_is_shown_after_page_reload() {
     // Not shared, because the failpoint and the toast would affect other tests.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
-    let (console, queue) = (&fixture.console, "/bulk/long");
+    let console = &fixture.console;
+    let queue = "/bulk/long";
     zookeeper::create_children(
         &fixture.client().await,
         queue,

@@ -88,7 +88,8 @@ pub(crate) fn session_suffix(session: &str) -> &str {
 
 /// Prints the latencies, and checks the median.
 pub(crate) fn assert_low_latency(what: &str, latencies: Vec<Duration>) {
-    let (count, latencies) = (latencies.len(), Quantiles::of(latencies));
+    let count = latencies.len();
+    let latencies = Quantiles::of(latencies);
     let [median, p95, worst] = [50.0, 95.0, 100.0].map(|percent| latencies.percentile(percent));
     let line = format!("{what}: {count} changes, p50 {median:?}, p95 {p95:?}, worst {worst:?}");
     harness::print_line(&line);

@@ -117,7 +117,8 @@ async fn timeline_and_map_show_who_blocked() {
     let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
     // Waits are saved every ten seconds.
-    let (from, to) = (Timestamp(moment.0 - 60_000), Timestamp(moment.0 + 60_000));
+    let from = Timestamp(moment.0 - 60_000);
+    let to = Timestamp(moment.0 + 60_000);
     let map = format!("/clusters/{CLUSTER}/history/contention?from={from}&to={to}&by=lock&limit=9");
     eventually("the waits are recorded", TIMEOUT, async || {
         let map: ContentionMap = fixture.console.get_json(&map).await;

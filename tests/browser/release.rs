@@ -159,10 +159,8 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
 /// Releases a lock of another library from the list.
 async fn release_from_list(browser: &Browser, connect: &str) {
     const OTHER: &str = "/release/other";
-    let (first, second) = (
-        zookeeper::client(connect).await,
-        zookeeper::client(connect).await,
-    );
+    let first = zookeeper::client(connect).await;
+    let second = zookeeper::client(connect).await;
     zookeeper::put(&first, OTHER, b"").await;
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator(OTHER, "lock-").unwrap();

@@ -40,10 +40,8 @@ async fn assert_no_leak(
             "{what}: {name} was logged: {log}"
         );
         for event in events.iter() {
-            let (method, params) = (
-                event["method"].as_str().unwrap_or_default(),
-                &event["params"],
-            );
+            let method = event["method"].as_str().unwrap_or_default();
+            let params = &event["params"];
             let mut exposed = vec![("an address", params["request"]["url"].to_string())];
             for key in ["url", "documentURL"] {
                 exposed.push((key, params[key].to_string()));
@@ -97,7 +95,8 @@ async fn browser_keeps_no_secrets() {
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/pay/lock").await;
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
-    let (mut events, mut log) = (Vec::new(), String::new());
+    let mut events = Vec::new();
+    let mut log = String::new();
     let wrong = "wr0ng-pa55word-canary";
     let mut secrets: Vec<Secret> = vec![
         ("the password", PASSWORD.to_owned()),
@@ -289,7 +288,8 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     let mut secrets = sign_in_with(&["zk"], TokenSignature::Rsa).await;
     assert_eq!(browser.location().await, "/c/test/locks");
     secrets.push(session_id(&browser).await);
-    let (stored, lines) = (browser.stored_data().await, browser.console_lines().await);
+    let stored = browser.stored_data().await;
+    let lines = browser.console_lines().await;
     for (name, secret) in &secrets {
         assert!(
             secret.len() < 8 || !stored.contains(secret.as_str()),

@@ -158,7 +158,8 @@ async fn viewer_buttons_explain_missing_permission() {
 async fn freeze_disables_actions_for_all_users() {
     let fixture = start_with_users("").await;
     let kazoo = fixture.kazoo().await;
-    let (ann, bob) = (Browser::start().await, Browser::start().await);
+    let ann = Browser::start().await;
+    let bob = Browser::start().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
         open_as(
@@ -267,7 +268,8 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
 #[tokio::test]
 async fn user_ends_own_sessions_elsewhere() {
     let fixture = start_with_users("").await;
-    let (first, second) = (Browser::start().await, Browser::start().await);
+    let first = Browser::start().await;
+    let second = Browser::start().await;
     for browser in [&first, &second] {
         open_as(browser, &fixture.console, "ann", "locks").await;
     }

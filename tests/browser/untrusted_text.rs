@@ -428,10 +428,8 @@ async fn lookalike_name_does_not_confirm_plan() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     // Without escaping it would look like `payments`.
-    let (queue, name) = (
-        "/spoof/pay\u{202e}stnem\u{202c}",
-        "pay\\u{202e}stnem\\u{202c}",
-    );
+    let queue = "/spoof/pay\u{202e}stnem\u{202c}";
+    let name = "pay\\u{202e}stnem\\u{202c}";
     kazoo.create_client("q", "Queue", queue, json!({})).await;
     kazoo.put("q", "one").await;
     browser.record_csp_violations().await;

@@ -58,7 +58,8 @@ fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
 async fn bulk_skips_items_taken_by_consumers() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/busy/queue/entries", "item", 300).await;
     zookeeper::put(&client, "/busy/queue/taken", b"").await;
     console.wait_for_items("/busy/queue", 300).await;
@@ -110,7 +111,8 @@ async fn bulk_skips_items_taken_by_consumers() {
 async fn requeues_beside_consumers_lose_no_items() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/total/queue/entries", "item", 80).await;
     zookeeper::put(&client, "/total/queue/taken", b"").await;
     console.wait_for_items("/total/queue", 80).await;
@@ -124,7 +126,8 @@ async fn requeues_beside_consumers_lose_no_items() {
         )
     };
     let requeue = async {
-        let (mut moved, mut round) = (0, 0);
+        let mut moved = 0;
+        let mut round = 0;
         loop {
             let mut items = console.items("/total/queue").await;
             if items.is_empty() {

@@ -37,7 +37,8 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
             };
             peer.create_client(&object, kind, &path, json!({"leases": 2}))
                 .await;
-            let (hold, rest) = (7 + 5 * number, 3 + 2 * number);
+            let hold = 7 + 5 * number;
+            let rest = 3 + 2 * number;
             peer.command(
                 json!({"do": "turns", "object": object, "hold_ms": hold, "rest_ms": rest}),
             )
@@ -51,7 +52,8 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
 #[tokio::test]
 async fn console_matches_clients_after_churn() {
     let fixture = Fixture::start().await;
-    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
+    let kazoo = fixture.kazoo().await;
+    let curator = fixture.curator().await;
     let kazoo_locks =
         start_lock_loops(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
     let curator_locks = start_lock_loops(
@@ -85,10 +87,8 @@ async fn console_matches_clients_after_churn() {
         limit: 100,
     };
     let id = stream.subscribe(view).await;
-    let (start, limit) = (
-        Instant::now(),
-        wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60),
-    );
+    let start = Instant::now();
+    let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60);
     let mut puts = 0;
     while start.elapsed() < limit {
         for queue in ["queue", "locking"] {

@@ -171,7 +171,8 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     let (operation, point, victim) = crash_case(round);
     let what = format!("round {round}: {operation:?} at {point}, {victim:?} is killed");
     eprintln!("{what}");
-    let (queue, key) = (format!("/crash/q{round}"), format!("crash-{round}"));
+    let queue = format!("/crash/q{round}");
+    let key = format!("crash-{round}");
     let dead_letters = format!("{queue}-dead-letter");
     let depth = if operation == Operation::Bulk { 60 } else { 3 };
     create_items(&fixture.client().await, &queue, &queue, depth).await;
@@ -192,7 +193,8 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         .map(|number| format!("{queue} {number}"))
         .collect();
     if operation == Operation::DeleteTree {
-        let (path, data) = (format!("{queue}/late"), format!("{queue} late"));
+        let path = format!("{queue}/late");
+        let data = format!("{queue} late");
         let created = fixture
             .client()
             .await
@@ -291,10 +293,8 @@ async fn write_until(
     let mut written = BTreeMap::new();
     for number in (0..).take_while(|_| !is_restarted.get()) {
         // Leave two of the five directories alone, so that they can be deleted.
-        let (directory, data) = (
-            format!("{root}/{}", number % 3),
-            number.to_string().into_bytes(),
-        );
+        let directory = format!("{root}/{}", number % 3);
+        let data = number.to_string().into_bytes();
         let (path, result) = if number % 2 == 0 {
             let path = format!("{directory}/new-{number}");
             let created = client.create(&path, &data, &PERSISTENT).await;
@@ -318,11 +318,9 @@ async fn write_until(
 async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let what = format!("round {round}: the deletion of a subtree is interrupted at {point}");
     eprintln!("{what}");
-    let (root, client, console) = (
-        format!("/crash/tree{round}"),
-        fixture.client().await,
-        &mut fixture.console,
-    );
+    let root = format!("/crash/tree{round}");
+    let client = fixture.client().await;
+    let console = &mut fixture.console;
     // 1.3 MB need three transactions.
     for number in 0..40 {
         let path = format!("{root}/{}/{}", number / 8, number % 8);

@@ -149,7 +149,8 @@ async fn every_contender_is_recorded_under_load() {
 
     let recorded =
         harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
-            let (mut recorded, mut created) = (0, changes / 2);
+            let mut recorded = 0;
+            let mut created = changes / 2;
             for LockBody { lock, .. } in console.locks().await {
                 let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
                 let timeline: LockTimeline = console.get_json(&url).await;

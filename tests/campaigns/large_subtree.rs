@@ -19,7 +19,8 @@ async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
     const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     let all = console.cluster_info().await.info.znodes + znodes as u64;
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
     wait_for_znodes(console, all, BULK_TIMEOUT).await;

@@ -137,7 +137,8 @@ async fn recreate_contender(
 #[tokio::test]
 async fn release_deletes_only_planned_znodes() {
     let fixture = Fixture::start().await;
-    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
+    let kazoo = fixture.kazoo().await;
+    let curator = fixture.curator().await;
     let real = [
         (&kazoo, "Lock", "/race/kazoo-lock"),
         (&kazoo, "Semaphore", "/race/kazoo-semaphore"),

@@ -148,14 +148,16 @@ async fn idle_server_is_read_faster_than_configured() {
 async fn scan_does_not_block_other_clients() {
     let seeded = start_seeded_zookeeper(20, 1_000).await;
     let result = scan_impact::measure(&seeded, Duration::from_secs(2)).await;
-    let (baseline, during_scan) = (result.without_console.writes, result.during_scan.writes);
+    let baseline = result.without_console.writes;
+    let during_scan = result.during_scan.writes;
     assert!(
         during_scan.count() > 20 && baseline.count() > 20,
         "{} {}",
         during_scan.count(),
         baseline.count()
     );
-    let (baseline, during_scan) = (baseline.percentile(50.0), during_scan.percentile(50.0));
+    let baseline = baseline.percentile(50.0);
+    let during_scan = during_scan.percentile(50.0);
     assert!(
         during_scan < baseline * 10 + Duration::from_millis(50),
         "{during_scan:?} during a scan, {baseline:?} without"

@@ -21,7 +21,8 @@ async fn start_with_short_threshold() -> LockFixture {
 #[tokio::test]
 async fn cure_frees_wedged_semaphore() {
     let fixture = &start_with_short_threshold().await;
-    let (path, peer) = ("/cured/semaphore", &fixture.peer);
+    let path = "/cured/semaphore";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1}))
         .await;

@@ -109,7 +109,8 @@ async fn curator_honours_changed_priority_time_and_order() {
 #[tokio::test]
 async fn added_item_is_consumed_by_each_library() {
     let fixture = Fixture::start().await;
-    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
+    let kazoo = fixture.kazoo().await;
+    let curator = fixture.curator().await;
     let console = &fixture.console;
     let now = zooscope::clock::now().0;
     for (peer, kind, first) in [

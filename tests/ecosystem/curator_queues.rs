@@ -187,7 +187,8 @@ async fn simple_queue_shows_raw_data() {
 #[tokio::test]
 async fn item_with_lock_is_in_flight() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/queues/locked", &fixture.peer);
+    let path = "/curator/queues/locked";
+    let peer = &fixture.peer;
     let lock_path = format!("{path}-locks");
     let items = ["first", "second", "poison"].map(|data| (data, json!({})));
     put_items(
@@ -255,11 +256,9 @@ async fn item_with_lock_is_in_flight() {
 #[tokio::test]
 async fn sharded_queue_is_shown_as_separate_queues() {
     let fixture = fixture().await;
-    let (path, leader, peer) = (
-        "/curator/queues/sharded",
-        "/curator/queues/sharder",
-        &fixture.peer,
-    );
+    let path = "/curator/queues/sharded";
+    let leader = "/curator/queues/sharder";
+    let peer = &fixture.peer;
     let session = peer
         .create_client(
             "sharder",

@@ -18,7 +18,8 @@ pub(crate) async fn fixture() -> &'static LockFixture {
 #[tokio::test]
 async fn mutex_passes_to_next_waiter() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/mutex", &fixture.peer);
+    let path = "/curator/mutex";
+    let peer = &fixture.peer;
     let names = fixture
         .queue_contenders(path, &["InterProcessMutex"; 4], json!({}))
         .await;
@@ -67,7 +68,8 @@ async fn mutex_passes_to_next_waiter() {
 #[tokio::test]
 async fn reentrant_mutex_has_one_member() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/again", &fixture.peer);
+    let path = "/curator/again";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["InterProcessMutex"; 2], json!({}))
         .await;
@@ -94,7 +96,8 @@ async fn reentrant_mutex_has_one_member() {
 #[tokio::test]
 async fn two_threads_of_one_client_do_not_deadlock() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/threads", &fixture.peer);
+    let path = "/curator/threads";
+    let peer = &fixture.peer;
     let session = peer.connect_client("threads").await;
     for thread in ["thread 1", "thread 2"] {
         peer.create("threads", thread, "InterProcessMutex", path, json!({}))
@@ -128,7 +131,8 @@ async fn two_threads_of_one_client_do_not_deadlock() {
 #[tokio::test]
 async fn revocation_request_keeps_holder() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/revocable", &fixture.peer);
+    let path = "/curator/revocable";
+    let peer = &fixture.peer;
     for (name, revocable) in [("revocable", true), ("impatient", false)] {
         peer.create_client(
             name,
@@ -215,7 +219,8 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
 #[tokio::test]
 async fn semaphore_has_at_most_one_pending_lease() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/semaphore", &fixture.peer);
+    let path = "/curator/semaphore";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["InterProcessSemaphoreV2"; 5], json!({"leases": 2}))
         .await;
@@ -262,7 +267,8 @@ async fn semaphore_has_at_most_one_pending_lease() {
 #[tokio::test]
 async fn semaphore_capacity_follows_shared_count() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/resized", &fixture.peer);
+    let path = "/curator/resized";
+    let peer = &fixture.peer;
     let count = json!({"leases": 1, "count_path": "/curator/size"});
     let names = fixture
         .create_contenders(path, &["InterProcessSemaphoreV2"; 3], count)
@@ -376,7 +382,8 @@ async fn read_write_lock_orders_readers_and_writers() {
 #[tokio::test]
 async fn downgraded_writer_holds_twice() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/downgrade", &fixture.peer);
+    let path = "/curator/downgrade";
+    let peer = &fixture.peer;
     let names = fixture
         .queue_contenders(path, &["WriteLock", "ReadLock"], json!({}))
         .await;
@@ -429,10 +436,8 @@ async fn multi_lock_is_shown_at_each_path() {
         "holds a and b@/curator/multi-a",
         "holds c, wants a@/curator/multi-c",
     ];
-    let (first, second) = (
-        fixture.session_of(first).await,
-        fixture.session_of(second).await,
-    );
+    let first = fixture.session_of(first).await;
+    let second = fixture.session_of(second).await;
     let sessions = |members: &[Member]| -> Vec<String> {
         members
             .iter()
@@ -505,7 +510,8 @@ async fn double_barrier_fills_opens_and_empties() {
 #[tokio::test]
 async fn group_members_are_present() {
     let fixture = fixture().await;
-    let (path, peer) = ("/curator/group", &fixture.peer);
+    let path = "/curator/group";
+    let peer = &fixture.peer;
     let names = ["member a", "member b", "member c"];
     for name in names {
         peer.create_client(name, "GroupMember", path, json!({}))

@@ -8,16 +8,15 @@ use serde_json::json;
 #[tokio::test]
 async fn curator_clients_on_one_host_do_not_deadlock() {
     let (fixture, peer) = start_fixture(Peer::curator).await;
-    let (first, second) = (
-        peer.connect_client("first").await,
-        peer.connect_client("second").await,
-    );
+    let first = peer.connect_client("first").await;
+    let second = peer.connect_client("second").await;
     let holder = create_object(&peer, "first", "InterProcessMutex", "/host", json!({})).await;
     let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
     let lock = matching_lock(&fixture.console, &peer, "/host").await;
-    let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
+    let holder = &lock.holders[0];
+    let waiter = &lock.waiters[0];
     assert_eq!(
         holder.identity, waiter.identity,
         "both use their host's address"

@@ -30,11 +30,10 @@ struct Site {
 impl Site {
     async fn start(config: &str) -> Self {
         let console = Console::start_with_config(NO_ZOOKEEPER, config).await;
-        let (authority, port) = (CertificateAuthority::generate(), unused_port());
-        let (files, origin) = (
-            authority.issue_certificate(HOST),
-            format!("https://{HOST}:{port}"),
-        );
+        let authority = CertificateAuthority::generate();
+        let port = unused_port();
+        let files = authority.issue_certificate(HOST);
+        let origin = format!("https://{HOST}:{port}");
         let replacements = vec![
             ("127.0.0.1:9180", console.address().to_owned()),
             ("listen 443", format!("listen 127.0.0.1:{port}")),
@@ -182,11 +181,9 @@ async fn caddy_example_works() {
 
 #[tokio::test]
 async fn oauth2_proxy_example_works() {
-    let (idp, folder, secret) = (
-        IdentityProvider::start().await,
-        tempfile::tempdir().unwrap(),
-        "s".repeat(32),
-    );
+    let idp = IdentityProvider::start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let secret = "s".repeat(32);
     let file = write_private_file(folder.path(), "secret", &secret)
         .display()
         .to_string();

@@ -109,7 +109,8 @@ impl Console {
         let mut nginx = None;
         if !base_path().is_empty() {
             let (service, public_url) = start_plain_nginx(&address).await;
-            (nginx, url) = (Some(service), public_url);
+            nginx = Some(service);
+            url = public_url;
         }
         Self {
             child,

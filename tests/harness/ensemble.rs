@@ -53,7 +53,8 @@ impl Ensemble {
     }
 
     pub async fn start_with(options: Options, topology: Topology) -> Self {
-        let (client_port, admin_port) = (unused_port(), unused_port());
+        let client_port = unused_port();
+        let admin_port = unused_port();
         let peer_ports = [unused_port(), unused_port()];
 
         let mut links = Vec::new();

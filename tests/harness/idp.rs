@@ -113,10 +113,8 @@ impl IdentityProvider {
 
     /// The console's `[auth]` table, without roles. Writes the client secret into `folder`.
     pub fn console_config(&self, folder: &std::path::Path) -> String {
-        let (issuer, secret) = (
-            &self.issuer,
-            crate::write_private_file(folder, "secret", CLIENT_SECRET),
-        );
+        let issuer = &self.issuer;
+        let secret = crate::write_private_file(folder, "secret", CLIENT_SECRET);
         format!(
             "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{issuer}'\nclient_id = '{CLIENT_ID}'\n\
              client_secret_file = {secret:?}\nredirect_url = 'http://127.0.0.1:9180/oidc/callback'\n"

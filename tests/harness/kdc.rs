@@ -30,7 +30,8 @@ impl Kdc {
             port: unused_port(),
             folder: tempfile::tempdir().expect("a directory"),
         };
-        let (address, modules) = (kdc.address(), installed("debian/kdb"));
+        let address = kdc.address();
+        let modules = installed("debian/kdb");
         let config = format!(
             "[libdefaults]\ndefault_realm = {REALM}\n\
              [realms]\n{REALM} = {{\nkdc = {address}\nkdc_listen = {address}\nkdc_tcp_listen = {address}\n\

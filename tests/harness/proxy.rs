@@ -171,7 +171,8 @@ impl State {
     }
 
     async fn forward(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, is_from_server: bool) {
-        let (mut stalled, mut injected) = (self.stalled.subscribe(), self.injected.subscribe());
+        let mut stalled = self.stalled.subscribe();
+        let mut injected = self.injected.subscribe();
         let mut buffer = vec![0; 64 * 1024];
         loop {
             let read = tokio::select! {

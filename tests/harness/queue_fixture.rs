@@ -30,7 +30,8 @@ pub async fn create_items(client: &Client, path: &str, label: &str, count: usize
     for start in (0..count).step_by(100) {
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + 100) {
-            let (prefix, data) = (format!("{path}/entry-100-"), format!("{label} {number}"));
+            let prefix = format!("{path}/entry-100-");
+            let data = format!("{label} {number}");
             writer
                 .add_create(&prefix, data.as_bytes(), &PERSISTENT_SEQUENTIAL)
                 .unwrap();

@@ -79,7 +79,8 @@ impl StreamClient {
     /// Reads until the console closes the stream. Returns the reason and the close code.
     pub async fn wait_until_closed(&mut self, limit: Duration) -> (Option<String>, Option<u16>) {
         let closed = tokio::time::timeout(limit, async {
-            let (mut reason, mut code) = (None, None);
+            let mut reason = None;
+            let mut code = None;
             while let Some(Ok(message)) = self.socket.next().await {
                 let message = match message {
                     Message::Binary(bytes) => codec::Message::Binary(bytes.to_vec()),

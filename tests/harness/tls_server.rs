@@ -85,8 +85,8 @@ impl CertificateAuthority {
     fn server_config(&self, certificate: ServerCertificate<'_>) -> ServerConfig {
         let mut params = CertificateParams::new(vec![certificate.name.to_owned()]).expect("a name");
         if certificate.expired {
-            (params.not_before, params.not_after) =
-                (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
+            params.not_before = date_time_ymd(2001, 1, 1);
+            params.not_after = date_time_ymd(2002, 1, 1);
         }
         let key = KeyPair::generate().expect("a key");
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
@@ -115,10 +115,14 @@ impl TlsServer {
         let acceptor = TlsAcceptor::from(Arc::new(authority.server_config(certificate)));
         let received = Arc::new(Mutex::new(Vec::new()));
         let stop = CancellationToken::new();
-        let (log, cancel, target) = (received.clone(), stop.clone(), target.to_owned());
+        let log = received.clone();
+        let cancel = stop.clone();
+        let target = target.to_owned();
         tokio::spawn(async move {
             while let Some(Ok((stream, _))) = cancel.run_until_cancelled(listener.accept()).await {
-                let (acceptor, log, target) = (acceptor.clone(), log.clone(), target.clone());
+                let acceptor = acceptor.clone();
+                let log = log.clone();
+                let target = target.clone();
                 let cancel = cancel.clone();
                 let forward = async move {
                     let Ok(stream) = acceptor.accept(stream).await else {

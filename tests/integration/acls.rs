@@ -41,7 +41,8 @@ async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
 #[tokio::test]
 async fn password_gives_access_until_acl_is_restored() {
     let fixture = Fixture::start().await;
-    let (client, console) = (fixture.client().await, &fixture.console);
+    let client = fixture.client().await;
+    let console = &fixture.console;
     zookeeper::put(&client, "/app/config", b"data").await;
     // The console has no user, so it needs READ and ADMIN for everyone.
     let acl = [
@@ -148,7 +149,8 @@ async fn count_user_acls(client: &Client, path: &str) -> usize {
 #[tokio::test]
 async fn acls_of_subtree_are_replaced_and_restored() {
     let fixture = Fixture::start().await;
-    let (client, console) = (fixture.client().await, &fixture.console);
+    let client = fixture.client().await;
+    let console = &fixture.console;
     // The job needs two batches, of 1,000 and 51 znodes.
     zookeeper::create_children(&client, "/app/tree", "node", 1_050, b"data").await;
     let acl = [

@@ -29,7 +29,8 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
     let lock = wait_for_waiters(console, "/r/lock", 1).await;
-    let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
+    let holder = &lock.holders[0];
+    let waiter = &lock.waiters[0];
 
     let mut other = holder.clone();
     other.czxid = Zxid(1);

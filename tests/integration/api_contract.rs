@@ -65,7 +65,8 @@ async fn bodies_match_api_contract() {
         "several libraries share this layout"
     );
     assert!(lock["held_ms"].is_u64() && lock["longest_wait_ms"].is_u64());
-    let (holder, waiter) = (&lock["holders"][0], &lock["waiters"][0]);
+    let holder = &lock["holders"][0];
+    let waiter = &lock["waiters"][0];
     assert_has(
         holder,
         "path name mode session identity client created age_ms sequence czxid version waits_for state",

@@ -208,10 +208,8 @@ async fn only_trusted_proxy_names_user() {
     );
     let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let secret = ("x-proxy-secret", "0123456789abcdef");
-    let (user, groups) = (
-        ("x-forwarded-user", "ann"),
-        ("x-forwarded-groups", "staff, sre"),
-    );
+    let user = ("x-forwarded-user", "ann");
+    let groups = ("x-forwarded-groups", "staff, sre");
     let ann = console.with_headers(&[secret, user, groups, ("x-forwarded-for", "203.0.113.7")]);
     let session: UserBody = ann.get_json("/session").await;
     assert_eq!(

@@ -18,7 +18,8 @@ const BULK_TIMEOUT: Duration = Duration::from_secs(60);
 #[tokio::test]
 async fn bulk_skips_changed_items() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/bulk/queue", "good", 60).await;
     create_items(&client, "/bulk/queue", "poison", 130).await;
     console.wait_for_items("/bulk/queue", 190).await;
@@ -125,7 +126,8 @@ async fn bulk_skips_changed_items() {
 #[tokio::test]
 async fn bulk_checks_marked_items_and_can_be_stopped() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/stop/queue", "item", 400).await;
     let all = console.wait_for_items("/stop/queue", 400).await;
     let mut targets: Vec<_> = all.iter().map(Target::from).collect();
@@ -248,7 +250,8 @@ async fn unknown_outcome_ends_bulk() {
 #[tokio::test]
 async fn three_failures_in_a_row_end_bulk() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     // Items can be created here but not deleted.
     let acls = [Acl::new(
         Permission::READ | Permission::CREATE,
@@ -290,7 +293,8 @@ async fn three_failures_in_a_row_end_bulk() {
 #[tokio::test]
 async fn freeze_ends_running_bulk() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/frozen/queue", "item", 120).await;
     console.wait_for_items("/frozen/queue", 120).await;
     let request = bulk_request(BulkAction::Delete {}, "/frozen/queue", None);

@@ -45,7 +45,8 @@ async fn reading_works_directly_and_through_console() {
     create_items(&clients[0], "/app/queue", "item", 3).await;
     zookeeper::create_children(&clients[0], "/many", "n", 10_001, b"").await;
     zookeeper::put(&clients[0], "/app/a&b", b"one\r\ntwo").await;
-    let (connect, url) = (fixture.zookeeper.connect(), fixture.console.url(""));
+    let connect = fixture.zookeeper.connect();
+    let url = fixture.console.url("");
     for source in [("ZOOSCOPE_ZOOKEEPER", &*connect), ("ZOOSCOPE_URL", &url)] {
         let variables = &[source, ("ZOOSCOPE__THRESHOLDS__WAITING_S", "[1, 1, 3600]")];
         expect("locks", variables, 0, "/app/lock  mutex  ann").await;

@@ -194,7 +194,8 @@ async fn new_deny_rule_applies_to_open_streams() {
             .await["newest"]
             .clone()
     };
-    let (first, start) = (newest().await.as_u64().unwrap(), Instant::now());
+    let first = newest().await.as_u64().unwrap();
+    let start = Instant::now();
     stream
         .wait_for(journal, "the journal is shown", |_| true)
         .await;

@@ -65,7 +65,8 @@ async fn excess_connections_are_refused() {
         idle.push(socket);
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
-    let (mut refused, start) = (0, Instant::now());
+    let mut refused = 0;
+    let start = Instant::now();
     for _ in 0..1_200 {
         let response =
             read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;

@@ -15,7 +15,8 @@ use crate::kazoo_recipes;
 #[tokio::test]
 async fn cure_wakes_reader_waiting_for_later_writer() {
     let fixture = kazoo_recipes::fixture().await;
-    let (path, peer) = ("/cured/readers", &fixture.peer);
+    let path = "/cured/readers";
+    let peer = &fixture.peer;
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;

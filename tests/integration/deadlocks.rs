@@ -23,10 +23,8 @@ async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
 #[tokio::test]
 async fn deadlock_is_reported_with_its_cycle() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
-    let (ann, bob) = (
-        peer.connect_client("ann").await,
-        peer.connect_client("bob").await,
-    );
+    let ann = peer.connect_client("ann").await;
+    let bob = peer.connect_client("bob").await;
     let cleo = peer.connect_client("cleo").await;
     let ann_a = create_object(&peer, "ann", "Lock", "/a", json!({})).await;
     let ann_b = create_object(&peer, "ann", "Lock", "/b", json!({})).await;
@@ -136,10 +134,8 @@ async fn first_findings_reply_includes_old_deadlock() {
 #[tokio::test]
 async fn unnamed_kazoo_locks_do_not_deadlock() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
-    let (first, second) = (
-        peer.connect_client("first").await,
-        peer.connect_client("second").await,
-    );
+    let first = peer.connect_client("first").await;
+    let second = peer.connect_client("second").await;
     let holder = create_object(
         &peer,
         "first",
@@ -171,10 +167,8 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
     let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let leases = || json!({"leases": 2});
     let p1 = peer.connect_client("p1").await;
-    let (p2, p3) = (
-        peer.connect_client("p2").await,
-        peer.connect_client("p3").await,
-    );
+    let p2 = peer.connect_client("p2").await;
+    let p3 = peer.connect_client("p3").await;
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
     for client in ["p2", "p3"] {

@@ -45,10 +45,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         zookeeper,
     } = Fixture::start().await;
     let connect = zookeeper.connect();
-    let (first, second) = (
-        zookeeper::client(&connect).await,
-        zookeeper::client(&connect).await,
-    );
+    let first = zookeeper::client(&connect).await;
+    let second = zookeeper::client(&connect).await;
     for lock in ["a", "b", "c"] {
         zookeeper::put(&first, &format!("/billing/eu/locks/{lock}"), b"").await;
     }

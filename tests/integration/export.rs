@@ -280,13 +280,15 @@ async fn download_has_exact_data() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
-    let (path, stored) = ("/files/a \"b\".json", noise(900_000));
+    let path = "/files/a \"b\".json";
+    let stored = noise(900_000);
     zookeeper::put(&client, path, &stored).await;
     console.wait_for_znode(path).await;
     let path = encode_query(path);
     let url = format!("/clusters/test/node/data?path={path}");
     let response = console.request("GET", &url).send().await.unwrap();
-    let (headers, etag) = (response.headers().clone(), response.headers()[ETAG].clone());
+    let headers = response.headers().clone();
+    let etag = response.headers()[ETAG].clone();
     assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
     let disposition = headers[CONTENT_DISPOSITION].to_str().unwrap();
     assert!(

@@ -113,7 +113,8 @@ async fn commands_tell_status_and_age() {
         .console
         .wait_for_json("/clusters/test/history/lock?path=/lock", |_: &Value| true)
         .await;
-    let (url, connect) = (fixture.console.url(""), fixture.zookeeper.connect());
+    let url = fixture.console.url("");
+    let connect = fixture.zookeeper.connect();
     let run = async |command: String| run_command(&command.split(' ').collect::<Vec<_>>()).await;
 
     let reading = [

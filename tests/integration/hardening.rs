@@ -29,10 +29,8 @@ fn tls_config(authority: &CertificateAuthority) -> String {
 async fn insecure_config_is_refused_at_start() {
     use std::os::unix::fs::PermissionsExt as _;
     let authority = CertificateAuthority::generate();
-    let (tls, users) = (
-        tls_config(&authority),
-        users_config(&[("bob", Role::Admin, false)]),
-    );
+    let tls = tls_config(&authority);
+    let users = users_config(&[("bob", Role::Admin, false)]);
     let folder = tempfile::tempdir().unwrap();
     let hosts = "allowed_hosts = ['console.example']\n";
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
@@ -420,7 +418,8 @@ async fn oversized_frame_closes_stream() {
 async fn streams_per_user_are_limited() {
     let console = start_without_zookeeper("[limits]\nstreams_per_person = 2\n").await;
     let ann = console.sign_in("ann").await;
-    let (mut first, mut second) = (ann.stream(Codec::Json).await, ann.stream(Codec::Json).await);
+    let mut first = ann.stream(Codec::Json).await;
+    let mut second = ann.stream(Codec::Json).await;
     // A stream counts once its first frame has been sent.
     for stream in [&mut first, &mut second] {
         stream.load(View::Overview).await;

@@ -195,7 +195,8 @@ async fn hidden_lock_has_no_past() {
         "deadlocks",
     ] {
         let url = format!("/clusters/test/{view}?at={at}");
-        let (restricted, all) = (vic.get(&url).await, bob.get(&url).await);
+        let restricted = vic.get(&url).await;
+        let all = bob.get(&url).await;
         assert_eq!(
             (restricted.status, all.status),
             (200, 200),

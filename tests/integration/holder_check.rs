@@ -93,7 +93,8 @@ async fn misread_lock_is_not_released() {
 async fn true_holder_is_never_refused() {
     let fixture = fixture().await;
     let other = fixture.base.kazoo().await;
-    let (path, peer) = ("/true-holder/lock", &fixture.peer);
+    let path = "/true-holder/lock";
+    let peer = &fixture.peer;
     let observer = fixture.base.client().await;
     let contenders = [
         (peer, "first"),
@@ -112,7 +113,8 @@ async fn true_holder_is_never_refused() {
         .await;
     peer.start_acquiring("impatient").await;
     peer.wait_for_state("impatient", ObjectState::Idle).await;
-    let (session, watches) = (fixture.session_of("first").await, fixture.watches().await);
+    let session = fixture.session_of("first").await;
+    let watches = fixture.watches().await;
     let is_leftover = |(watched, sessions): (&String, &BTreeSet<String>)| {
         watched.starts_with(path) && sessions.contains(&session)
     };

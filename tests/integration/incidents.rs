@@ -24,7 +24,8 @@ const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.
 async fn block_lock(kazoo: &Peer, path: &str) -> String {
-    let (holder, waiter) = (format!("{path}#holder"), format!("{path}#waiter"));
+    let holder = format!("{path}#holder");
+    let waiter = format!("{path}#waiter");
     kazoo.hold_lock(&holder, path).await;
     let session = kazoo.create_client(&waiter, "Lock", path, json!({})).await;
     kazoo.start_acquiring(&waiter).await;
@@ -33,11 +34,9 @@ async fn block_lock(kazoo: &Peer, path: &str) -> String {
 
 #[tokio::test]
 async fn long_wait_is_alerted_once_and_resolved() {
-    let (port, folder, secret) = (
-        unused_port(),
-        tempfile::tempdir().unwrap(),
-        "a shared secret",
-    );
+    let port = unused_port();
+    let folder = tempfile::tempdir().unwrap();
+    let secret = "a shared secret";
     let secret_file = write_private_file(folder.path(), "secret", secret);
     let alert = format!(
         "[[alert]]\nurl = 'http://127.0.0.1:{port}/hook'\nsecret_file = '{}'\n",

@@ -272,7 +272,8 @@ async fn deleted_item_is_restored_once() {
 async fn item_with_partly_visible_acl_is_not_moved() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
-    let (client, console) = (fixture.client().await, &fixture.console);
+    let client = fixture.client().await;
+    let console = &fixture.console;
     kazoo
         .create_client("q", "Queue", "/owned/queue", json!({}))
         .await;

@@ -18,7 +18,8 @@ pub(crate) async fn fixture() -> &'static LockFixture {
 #[tokio::test]
 async fn lock_passes_to_next_waiter() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/lock", &fixture.peer);
+    let path = "/kazoo/lock";
+    let peer = &fixture.peer;
     let names = fixture
         .queue_contenders(path, &["Lock"; 4], json!({}))
         .await;
@@ -65,7 +66,8 @@ async fn lock_passes_to_next_waiter() {
 #[tokio::test]
 async fn persistent_lock_outlives_session() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/persistent", &fixture.peer);
+    let path = "/kazoo/persistent";
+    let peer = &fixture.peer;
     for (name, ephemeral) in [("persistent", false), ("waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral}))
             .await;
@@ -153,7 +155,8 @@ async fn read_write_lock_orders_readers_and_writers() {
 #[tokio::test]
 async fn semaphore_includes_its_inner_lock() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/semaphore", &fixture.peer);
+    let path = "/kazoo/semaphore";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["Semaphore"; 5], json!({"leases": 2}))
         .await;
@@ -230,7 +233,8 @@ async fn election_has_one_leader() {
 #[tokio::test]
 async fn queue_items_are_shown_in_consumption_order() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/queue", &fixture.peer);
+    let path = "/kazoo/queue";
+    let peer = &fixture.peer;
     peer.create_client("queue", "Queue", path, json!({})).await;
     for (data, priority) in [
         ("low", 200),
@@ -253,7 +257,8 @@ async fn queue_items_are_shown_in_consumption_order() {
 #[tokio::test]
 async fn taken_item_stays_until_consumed() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/locking", &fixture.peer);
+    let path = "/kazoo/locking";
+    let peer = &fixture.peer;
     let mut sessions = Vec::new();
     for name in ["worker a", "worker b"] {
         sessions.push(
@@ -369,7 +374,8 @@ async fn party_is_a_group() {
 #[tokio::test]
 async fn lease_outlives_session() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/lease", &fixture.peer);
+    let path = "/kazoo/lease";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["NonBlockingLease"; 2], json!({"seconds": 600}))
         .await;
@@ -402,7 +408,8 @@ async fn lease_outlives_session() {
 #[tokio::test]
 async fn expired_lease_passes_to_next_client() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/short-lease", &fixture.peer);
+    let path = "/kazoo/short-lease";
+    let peer = &fixture.peer;
     peer.create_client("short", "NonBlockingLease", path, json!({"seconds": 1}))
         .await;
     peer.start_acquiring("short").await;
@@ -425,7 +432,8 @@ async fn expired_lease_passes_to_next_client() {
 #[tokio::test]
 async fn multi_lease_is_shown_as_separate_leases() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/leases-of-many", &fixture.peer);
+    let path = "/kazoo/leases-of-many";
+    let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["MultiNonBlockingLease"; 3], json!({"count": 2}))
         .await;
@@ -449,7 +457,8 @@ async fn multi_lease_is_shown_as_separate_leases() {
 #[tokio::test]
 async fn partitioner_members_hold_their_partitions() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/set", &fixture.peer);
+    let path = "/kazoo/set";
+    let peer = &fixture.peer;
     let partitions = ["east", "north", "south", "west"];
     // The identity is part of the znode's name.
     let names = ["partner-a", "partner-b"].map(str::to_owned);
@@ -480,7 +489,8 @@ async fn partitioner_members_hold_their_partitions() {
 #[tokio::test]
 async fn client_names_are_shown_unescaped() {
     let fixture = fixture().await;
-    let (path, peer) = ("/kazoo/named", &fixture.peer);
+    let path = "/kazoo/named";
+    let peer = &fixture.peer;
     // kazoo's semaphore stores the name of a waiter in Python's notation for bytes.
     let names = ["Zoë's", "back\\slash", "日本 'x' \"y\""];
     for name in names {

@@ -408,7 +408,8 @@ async fn only_provider_signs_users_out() {
         let reply = fixture.sign_in(TokenSignature::Rsa, |_| {}).await;
         session_cookie(&reply).unwrap_or_else(|| panic!("{}: {}", reply.status, reply.text))
     };
-    let (first, second) = (signed_in().await, signed_in().await);
+    let first = signed_in().await;
+    let second = signed_in().await;
     let other = fixture
         .sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2"))
         .await;

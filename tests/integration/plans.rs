@@ -221,7 +221,8 @@ async fn recreate(client: &Client, path: &str) {
 #[tokio::test]
 async fn item_changed_before_transaction_is_kept() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     create_items(&client, "/changed/queue", "item", 5).await;
     let items = console.wait_for_items("/changed/queue", 5).await;
     // Before the znode is read, after it, and right before the transaction.
@@ -250,7 +251,8 @@ async fn item_changed_before_transaction_is_kept() {
 #[tokio::test]
 async fn holder_in_recreated_directory_is_kept() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     let create_holder = async || {
         zookeeper::put(&client, "/again/lock", b"").await;
         let prefix = format!("/again/lock/{}__lock__", "0123456789abcdef".repeat(2));

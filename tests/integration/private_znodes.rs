@@ -72,10 +72,8 @@ async fn private_znodes_come_and_go_in_one_session() {
 #[tokio::test]
 async fn readable_znode_below_a_private_one_survives_a_new_scan() {
     let (fixture, proxy) = Fixture::start_behind_proxy("").await;
-    let (console, owner) = (
-        &fixture.console,
-        private::client(&fixture.zookeeper.connect()).await,
-    );
+    let console = &fixture.console;
+    let owner = private::client(&fixture.zookeeper.connect()).await;
     owner
         .create("/app", b"", &private::options(CreateMode::Persistent))
         .await
@@ -167,10 +165,8 @@ async fn private_lock_without_dump_is_no_warning() {
 async fn private_holder_keeps_its_age_until_it_is_replaced() {
     const LOCK: &str = "/ha/ActiveStandbyElectorLock";
     let (fixture, first) = start(zookeeper::options()).await;
-    let (console, second) = (
-        &fixture.console,
-        private::client(&fixture.zookeeper.connect()).await,
-    );
+    let console = &fixture.console;
+    let second = private::client(&fixture.zookeeper.connect()).await;
     let wait_for_owner = async |client: &Client| {
         let owner = Some(SessionId(client.session_id().0));
         console

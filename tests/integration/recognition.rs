@@ -11,7 +11,8 @@ async fn unknown_lock_is_found_by_its_watches() {
     let fixture = Fixture::start().await;
     let killed = fixture.kazoo().await;
     let peer = fixture.kazoo().await;
-    let (console, path) = (&fixture.console, "/rust/app");
+    let console = &fixture.console;
+    let path = "/rust/app";
     let observer = fixture.client().await;
     for (index, name) in ["first", "second", "third", "fourth"]
         .into_iter()
@@ -52,7 +53,8 @@ async fn unknown_lock_is_found_by_its_watches() {
 #[tokio::test]
 async fn zookeeper_client_lock_is_recognised() {
     let fixture = Fixture::start().await;
-    let (first, second) = (fixture.client().await, fixture.client().await);
+    let first = fixture.client().await;
+    let second = fixture.client().await;
     zookeeper::put(&first, "/z/lock", b"").await;
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator("/z/lock", "lock-").unwrap();

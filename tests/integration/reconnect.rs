@@ -238,7 +238,8 @@ async fn invalid_reply_length_ends_session() {
         .into_iter()
         .enumerate()
     {
-        let (before, sessions) = (console.resident_kib(), proxy.connections());
+        let before = console.resident_kib();
+        let sessions = proxy.connections();
         proxy.inject(&[&length.to_be_bytes()[..], &[0; 4_096]].concat());
         eventually("a new session is opened", TIMEOUT, async || {
             let log = console.log();

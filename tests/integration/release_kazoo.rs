@@ -121,7 +121,8 @@ async fn released_lease_passes_to_next_request() {
 #[tokio::test]
 async fn orphaned_persistent_lock_is_released() {
     let fixture = fixture().await;
-    let (path, peer) = ("/freed/persistent", &fixture.peer);
+    let path = "/freed/persistent";
+    let peer = &fixture.peer;
     for (name, ephemeral) in [("freed-persistent", false), ("freed-waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral}))
             .await;
@@ -146,7 +147,8 @@ async fn orphaned_persistent_lock_is_released() {
 #[tokio::test]
 async fn orphaned_semaphore_lease_is_released() {
     let fixture = fixture().await;
-    let (path, peer) = ("/freed/persistent-semaphore", &fixture.peer);
+    let path = "/freed/persistent-semaphore";
+    let peer = &fixture.peer;
     let killed = fixture.base.kazoo().await;
     for (peer, name) in [
         (&killed, "m0"),
@@ -216,7 +218,8 @@ async fn evict_releases_all_locks_of_session() {
     let kinds = ["Lock", "WriteLock", "Semaphore", "Election"];
     let paths = kinds.map(|kind| format!("/evicted/{kind}"));
     for (kind, path) in kinds.iter().zip(&paths) {
-        let (held, waiter) = (format!("holder{path}"), format!("waiter{path}"));
+        let held = format!("holder{path}");
+        let waiter = format!("waiter{path}");
         peer.create(
             "holder",
             &held,

@@ -23,7 +23,8 @@ fn paths(page: &SearchPage) -> Vec<&str> {
 #[tokio::test]
 async fn znodes_are_found_by_name_and_data() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     zookeeper::put(&client, "/config/billing", b"{\"max_batch\": 500}").await;
     zookeeper::put(&client, "/config/max_batch-docs", b"").await;
     let long = [&[b'x'; 5_000][..], b"max_batch"].concat();

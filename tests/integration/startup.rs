@@ -171,10 +171,8 @@ async fn console_acts_while_first_server_is_down() {
 #[tokio::test]
 async fn clusters_are_mirrored_independently() {
     let zookeeper = zookeeper::start(options()).await;
-    let (alive, dead) = (
-        format!("test={}", zookeeper.connect()),
-        "dead=127.0.0.1:1".to_owned(),
-    );
+    let alive = format!("test={}", zookeeper.connect());
+    let dead = "dead=127.0.0.1:1".to_owned();
     let console = Console::start_with(&[&alive, &dead], &[]).await;
     console.wait_until_live(TIMEOUT).await;
     let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;

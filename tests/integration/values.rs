@@ -15,7 +15,8 @@ async fn earlier_values(console: &Console, path: &str) -> Vec<ZnodeValue> {
 #[tokio::test]
 async fn earlier_values_are_kept_until_znode_is_created_again() {
     let fixture = Fixture::start_with(zookeeper::options(), "[limits]\nhistory_mib = 1").await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     let long = vec![b'x'; 10_000];
     zookeeper::put(&client, "/config", b"zero").await;
     console.wait_for_version("/config", 0).await;
@@ -54,7 +55,8 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
 async fn event_identifies_its_change_among_the_values() {
     const CHANGES: i32 = 300;
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     zookeeper::put(&client, "/busy", b"0").await;
     console.wait_for_version("/busy", 0).await;
     for version in 1..=CHANGES {

@@ -167,10 +167,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         (json!(2), json!(0))
     );
     let children = "/clusters/test/children?path=/";
-    let (all, visible_count) = (
-        count(&bob, children).await.as_u64().unwrap(),
-        count(&vic, children).await.as_u64().unwrap(),
-    );
+    let all = count(&bob, children).await.as_u64().unwrap();
+    let visible_count = count(&vic, children).await.as_u64().unwrap();
     assert_eq!(all, visible_count + 1);
     let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
     assert_eq!(
@@ -240,13 +238,12 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             limit: 1_000,
         },
     ];
-    let (mut viewer, mut admin) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
+    let mut viewer = vic.stream(Codec::Json).await;
+    let mut admin = bob.stream(Codec::Json).await;
     let mut leaks_to_admin = 0;
     for view in views {
-        let (viewer_id, admin_id) = (
-            viewer.load(view.clone()).await,
-            admin.load(view.clone()).await,
-        );
+        let viewer_id = viewer.load(view.clone()).await;
+        let admin_id = admin.load(view.clone()).await;
         let text = |stream: &harness::stream::StreamClient, id| {
             serde_json::to_string(stream.content(id).unwrap()).unwrap()
         };
@@ -304,7 +301,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             .into_iter()
             .zip(views_of(path("/nowhere")))
         {
-            let (hidden, nowhere) = (viewer.load(view.clone()).await, viewer.load(other).await);
+            let hidden = viewer.load(view.clone()).await;
+            let nowhere = viewer.load(other).await;
             assert_eq!(viewer.content(hidden), viewer.content(nowhere), "{view:?}");
         }
     }
@@ -375,7 +373,8 @@ async fn plan_hides_masked_data() {
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply.text
     };
-    let (operator_plan, admin_plan) = (text(&ann).await, text(&bob).await);
+    let operator_plan = text(&ann).await;
+    let admin_plan = text(&bob).await;
     assert!(
         find_leak(&admin_plan).is_some(),
         "administrators see the data: {admin_plan}"
@@ -605,10 +604,8 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     bob.wait_for_items("/hidden/queue", 3).await;
     bob.wait_for_items("/part/queue", 3).await;
 
-    let (hidden, part) = (
-        requeue_all(&bob, "/hidden/queue").await,
-        requeue_all(&bob, "/part/queue").await,
-    );
+    let hidden = requeue_all(&bob, "/hidden/queue").await;
+    let part = requeue_all(&bob, "/part/queue").await;
     let bulks = async |user: &ApiClient| {
         let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
         bulks
@@ -706,7 +703,8 @@ async fn own_actions_are_redacted_by_later_rules() {
     let rules = "[[policy]]\npath = '/open/queue/**'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/open/masked/**'\nunless = 'admin'\n";
     console.add_rules(rules).await;
-    let (hidden, masked) = (read(&ids[0]).await, read(&ids[1]).await);
+    let hidden = read(&ids[0]).await;
+    let masked = read(&ids[1]).await;
     assert_eq!(hidden.snapshots, [], "the znode is hidden now");
     assert!(
         masked.snapshots[0].masked && masked.snapshots[0].data.0.is_empty(),

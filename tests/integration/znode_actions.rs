@@ -101,7 +101,8 @@ async fn second_editor_never_overwrites_the_first() {
 #[tokio::test]
 async fn lost_update_is_not_reported_as_success() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     zookeeper::put(&client, "/app/config", b"old").await;
     let target = console.wait_for_target("/app/config").await;
     let plan = console.plan(&set_data(&target, b"ours")).await.unwrap();
@@ -121,7 +122,8 @@ async fn lost_update_is_not_reported_as_success() {
 #[tokio::test]
 async fn large_data_is_replaced_and_restored() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
     let target = console.wait_for_target("/app/blob").await;
     let same = console
@@ -161,7 +163,8 @@ async fn znode_is_created_with_parents_and_their_acl() {
         ..zookeeper::options()
     };
     let fixture = Fixture::start_with(options, "").await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     client.mkdir("/app/a", &PERSISTENT).await.unwrap();
     let acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
@@ -197,7 +200,8 @@ async fn znode_is_created_with_parents_and_their_acl() {
 #[tokio::test]
 async fn subtree_is_deleted_only_as_reviewed() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     for path in ["/app/tree/a/1", "/app/tree/a/2", "/app/tree/b"] {
         zookeeper::put(&client, path, path.as_bytes()).await;
     }
@@ -259,7 +263,8 @@ async fn subtree_is_deleted_only_as_reviewed() {
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored_in_batches() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     for directory in 0..25 {
         client
             .mkdir(&format!("/app/large/{directory}"), &PERSISTENT)

@@ -66,10 +66,8 @@ async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
 async fn mirror_reads_and_actor_acts() {
     let server = zookeeper::start(options()).await;
     let connect = server.connect();
-    let (mirror_id, actor_id) = (
-        auth_id(&connect, "mirror", MIRROR_PASSWORD).await,
-        auth_id(&connect, "actor", ACTOR_PASSWORD).await,
-    );
+    let mirror_id = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
+    let actor_id = auth_id(&connect, "actor", ACTOR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
     // Only the application and the console's two users have access.
     let acl_with = |actor_permissions: Permission| {
@@ -205,10 +203,8 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
 async fn password_is_sent_only_to_verified_server() {
     let server = zookeeper::start(options()).await;
     let connect = server.connect();
-    let (authority, other) = (
-        CertificateAuthority::generate(),
-        CertificateAuthority::generate(),
-    );
+    let authority = CertificateAuthority::generate();
+    let other = CertificateAuthority::generate();
     let valid = ServerCertificate {
         name: "localhost",
         expired: false,

@@ -170,7 +170,8 @@ async fn fill_quota(client: &Client, path: &str) {
 async fn full_quota_allows_a_release_and_is_named_otherwise() {
     let java = vec!["-Dzookeeper.enforceQuota=true".to_owned()];
     let fixture = Fixture::start_with(Options { java, ..options() }, "").await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
 
     zookeeper::put(&client, "/zooscope", b"").await;
     fill_quota(&client, "/zooscope").await;
@@ -202,7 +203,8 @@ async fn full_quota_allows_a_release_and_is_named_otherwise() {
 #[tokio::test]
 async fn release_needs_no_access_to_markers() {
     let fixture = Fixture::start().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     let private = [Acl::new(Permission::ALL, AuthId::new("ip", "192.0.2.1"))];
 
     zookeeper::put(&client, "/zooscope", b"").await;
@@ -235,8 +237,8 @@ impl Throttler {
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                let (throttler, server) =
-                    (self.clone(), TcpStream::connect(&target).await.unwrap());
+                let throttler = self.clone();
+                let server = TcpStream::connect(&target).await.unwrap();
                 tokio::spawn(async move { throttler.forward(client, server).await });
             }
         });

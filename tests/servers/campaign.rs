@@ -223,7 +223,8 @@ impl Campaign {
     async fn assert_matches_log(&self, name: &str, samples: &[Sample], min_live_percent: usize) {
         let log = self.complete_log().await;
 
-        let (mut mismatches, mut rarely_live) = (Vec::new(), Vec::new());
+        let mut mismatches = Vec::new();
+        let mut rarely_live = Vec::new();
         for lock in &LOCKS {
             let turns: Vec<Turn> = log
                 .iter()
@@ -285,7 +286,9 @@ async fn live_holder_is_right_during_faults() {
 
     // Each kind of fault happens once before any is repeated.
     let scenario = async {
-        let (start, mut count, mut remaining) = (Instant::now(), 0, Vec::new());
+        let start = Instant::now();
+        let mut count = 0;
+        let mut remaining = Vec::new();
         while start.elapsed() < length || count < Fault::ALL.len() {
             if remaining.is_empty() {
                 remaining = Fault::ALL.to_vec();

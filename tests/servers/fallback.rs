@@ -122,10 +122,8 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
 /// its address and the number of such requests.
 async fn imitate_keeper(zookeeper: String) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, unsupported) = (
-        listener.local_addr().unwrap().to_string(),
-        Arc::<AtomicUsize>::default(),
-    );
+    let address = listener.local_addr().unwrap().to_string();
+    let unsupported = Arc::<AtomicUsize>::default();
     let counter = unsupported.clone();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {

@@ -185,7 +185,8 @@ async fn failed_login_names_its_cause() {
         zookeeper::start(kdc.zookeeper_options()),
         zookeeper::start(zookeeper::version("3.9.5"))
     );
-    let (connect, kdcs) = (connect_string(&server), [kdc.address()]);
+    let connect = connect_string(&server);
+    let kdcs = [kdc.address()];
     let keytab = kdc.add_principal(MIRROR);
     let with_kdcs = async |kdcs: &[String]| log_in(&connect, MIRROR, &keytab, kdcs, None).await;
 

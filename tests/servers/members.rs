@@ -221,7 +221,8 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
         },
     )
     .await;
-    let (leader, [_, removed]) = (ensemble.leader().await, ensemble.followers().await);
+    let leader = ensemble.leader().await;
+    let [_, removed] = ensemble.followers().await;
     let tunnel = Proxy::start(&ensemble.servers[leader].connect()).await;
     let console = start_console(&tunnel.connect(), "").await;
     let mut expected = answering(&ensemble.servers);
@@ -302,7 +303,8 @@ async fn local_sessions_show_the_expiry_or_the_reason() {
         ..Ensemble::options()
     })
     .await;
-    let (leader, [follower, _]) = (ensemble.leader().await, ensemble.followers().await);
+    let leader = ensemble.leader().await;
+    let [follower, _] = ensemble.followers().await;
     let client = zookeeper::client(&ensemble.servers[follower].connect()).await;
     client
         .create("/owned", b"", &zookeeper::EPHEMERAL)

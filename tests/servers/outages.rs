@@ -45,7 +45,8 @@ async fn follower_that_is_cut_off_makes_the_mirror_stale() {
         },
     )
     .await;
-    let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
+    let [follower, _] = ensemble.followers().await;
+    let leader = ensemble.leader().await;
     let console = Console::start_live(&ensemble.servers[follower].connect()).await;
     let client = zookeeper::client(&ensemble.servers[leader].connect()).await;
     zookeeper::put(&client, LOCK, b"").await;
@@ -94,7 +95,8 @@ async fn throttled_console_keeps_its_session() {
         ..zookeeper::options()
     };
     let fixture = Fixture::start_with(options, "").await;
-    let (console, client) = (&fixture.console, fixture.client().await);
+    let console = &fixture.console;
+    let client = fixture.client().await;
     let session = console.cluster_info().await.info.session;
 
     let load = AbortOnDropHandle::new(tokio::spawn(overload(client.clone())));
@@ -136,7 +138,8 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
         ..zookeeper::options()
     };
     let mut fixture = Fixture::start_with(options, "").await;
-    let (first, second) = (fixture.client().await, fixture.client().await);
+    let first = fixture.client().await;
+    let second = fixture.client().await;
     let start = wait_for_recording(&fixture.console).await.since.unwrap();
     zookeeper::put(&first, LOCK, b"").await;
     let order = [
@@ -144,10 +147,8 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
         contend(&second, LOCK, &EPHEMERAL_SEQUENTIAL).await,
     ];
     wait_for_order(&fixture.console, LOCK, &order).await;
-    let (data, backup) = (
-        fixture.zookeeper.directory().join("data"),
-        fixture.zookeeper.directory().join("backup"),
-    );
+    let data = fixture.zookeeper.directory().join("data");
+    let backup = fixture.zookeeper.directory().join("backup");
     copy_folder(&data, &backup);
 
     first.delete(&order[0], None).await.unwrap();
@@ -210,7 +211,8 @@ async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
         ..Ensemble::options()
     };
     let ensemble = Ensemble::start(options).await;
-    let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
+    let [follower, _] = ensemble.followers().await;
+    let leader = ensemble.leader().await;
     let first = Proxy::start(&ensemble.servers[leader].connect()).await;
     let second = Proxy::start(&ensemble.servers[follower].connect()).await;
     second.cut();

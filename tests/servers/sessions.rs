@@ -90,7 +90,8 @@ async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
         .command(json!({"do": "socket", "client": client}))
         .await;
     let address = |end: &Value| {
-        let (host, port) = (end[0].as_str().unwrap(), end[1].as_u64().unwrap());
+        let host = end[0].as_str().unwrap();
+        let port = end[1].as_u64().unwrap();
         if host.contains(':') {
             format!("[{host}]:{port}")
         } else {
@@ -222,10 +223,8 @@ async fn lost_client_expires_when_predicted() {
         ..options()
     })
     .await;
-    let (paused, killed) = (
-        Peer::kazoo(&zookeeper.connect()).await,
-        Peer::kazoo(&zookeeper.connect()).await,
-    );
+    let paused = Peer::kazoo(&zookeeper.connect()).await;
+    let killed = Peer::kazoo(&zookeeper.connect()).await;
     wait_for_admin_server(&zookeeper).await;
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
@@ -252,7 +251,8 @@ async fn lost_client_expires_when_predicted() {
     paused.pause();
     drop(killed);
     // The dead client's connection is closed, the suspended one's is open. Both sessions continue.
-    let (mut expires, mut remaining) = (None, u64::MAX);
+    let mut expires = None;
+    let mut remaining = u64::MAX;
     let limit = Instant::now() + 3 * SESSION_LIFETIME;
     let ended_at = loop {
         assert!(
@@ -380,7 +380,8 @@ async fn servers_are_queried_only_on_demand() {
         assert_eq!(get_sources(&console).await.len(), 1);
     }
     // `cons` and `dump`, at most every five seconds.
-    let (count, rounds) = (request_count().await, 1 + start.elapsed().as_secs() / 5);
+    let count = request_count().await;
+    let rounds = 1 + start.elapsed().as_secs() / 5;
     assert!(
         (2..=2 * rounds).contains(&count),
         "{count} requests in {:?}",

@@ -20,7 +20,8 @@ struct Outage {
 
 #[component]
 pub(crate) fn OutageBanner() -> impl IntoView {
-    let (stream, cluster) = (expect_context::<Stream>(), expect_context::<ClusterState>());
+    let stream = expect_context::<Stream>();
+    let cluster = expect_context::<ClusterState>();
     let outage = Memo::new(move |_| match stream.connection.get() {
         ConnectionState::Offline => {
             console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE)

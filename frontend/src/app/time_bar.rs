@@ -22,7 +22,8 @@ const AXIS_LABELS: i64 = 9;
 
 #[component]
 pub(crate) fn TimeBar() -> impl IntoView {
-    let (router, clock) = (expect_context::<Router>(), expect_context::<Stream>().clock);
+    let router = expect_context::<Router>();
+    let clock = expect_context::<Stream>().clock;
     // Keep the scrubber while it moves.
     let state = Memo::new(move |_| (router.is_rewound(), clock.moment.with(Option::is_some)));
     dynamic(move || match state.get() {
@@ -62,10 +63,8 @@ fn live_button() -> AnyView {
 }
 
 fn time_bar() -> AnyView {
-    let (history, clock) = (
-        expect_context::<History>(),
-        expect_context::<Stream>().clock,
-    );
+    let history = expect_context::<History>();
+    let clock = expect_context::<Stream>().clock;
     let dragged = RwSignal::new(None::<Timestamp>);
     Effect::new(move || {
         let Some(at) = dragged.get() else { return };

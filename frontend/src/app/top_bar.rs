@@ -82,10 +82,8 @@ fn FallbackButton() -> impl IntoView {
 
     dynamic(move || {
         let cause = cause.get()?;
-        let (explanation, is_keeper) = (
-            notice::fallback_cause(cause),
-            cause == FallbackCause::Keeper,
-        );
+        let explanation = notice::fallback_cause(cause);
+        let is_keeper = cause == FallbackCause::Keeper;
         let dialog = move || {
             let content = view! {
                 <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
@@ -109,7 +107,8 @@ fn FallbackButton() -> impl IntoView {
 
 #[component]
 fn RewindButton() -> impl IntoView {
-    let (router, history) = (expect_context::<Router>(), expect_context::<History>());
+    let router = expect_context::<Router>();
+    let history = expect_context::<History>();
     let is_rewound = Memo::new(move |_| router.is_rewound());
     let press = move |_| {
         if !history.leave() {
@@ -190,7 +189,8 @@ fn ClusterSelect() -> impl IntoView {
             return view! { <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span> }.into_any();
         }
         let option = |name: String| {
-            let (cluster, value) = (name.clone(), name.clone());
+            let cluster = name.clone();
+            let value = name.clone();
             view! { <option value=value prop:selected=move || router.cluster() == cluster>{name}</option> }
         };
         view! {

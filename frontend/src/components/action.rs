@@ -84,10 +84,8 @@ pub(crate) fn action_button(
     other_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
     review: impl Fn(Reviews) + 'static,
 ) -> AnyView {
-    let (cluster, reviews) = (
-        expect_context::<ClusterState>(),
-        expect_context::<Reviews>(),
-    );
+    let cluster = expect_context::<ClusterState>();
+    let reviews = expect_context::<Reviews>();
     let path = Memo::new(move |_| path());
     let common_reason = move || match &*path.read() {
         Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),

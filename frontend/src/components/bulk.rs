@@ -272,12 +272,10 @@ fn bulk_progress(digest: String) -> AnyView {
                 else {
                     return;
                 };
-                let (subject, select) = (
-                    progress.subject,
-                    Selection::Job(SelectedJob {
-                        job: progress.digest,
-                    }),
-                );
+                let subject = progress.subject;
+                let select = Selection::Job(SelectedJob {
+                    job: progress.digest,
+                });
                 let request = BulkRequest {
                     action: BulkAction::Restore {},
                     select,

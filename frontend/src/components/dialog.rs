@@ -67,7 +67,8 @@ fn open_on_mount() -> NodeRef<DialogElement> {
 /// Clicks on the backdrop are reported as clicks on the dialog.
 fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> bool {
     let bounds = dialog.get_bounding_client_rect();
-    let (x, y) = (f64::from(click.client_x()), f64::from(click.client_y()));
+    let x = f64::from(click.client_x());
+    let y = f64::from(click.client_y());
     let inside = (bounds.left()..=bounds.right()).contains(&x)
         && (bounds.top()..=bounds.bottom()).contains(&y);
     // Keyboard clicks have the position 0, 0.

@@ -89,7 +89,8 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 }
 
 fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
-    let (mut before, mut after) = (0, 0);
+    let mut before = 0;
+    let mut after = 0;
     let number = |line: DiffLine| {
         before += usize::from(line.kind != DiffKind::Added);
         after += usize::from(line.kind != DiffKind::Removed);

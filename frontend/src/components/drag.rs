@@ -43,7 +43,8 @@ pub(crate) fn track_drag(
             .for_each(WindowListenerHandle::remove);
         request_animation_frame(move || dragged.set_value(false));
     };
-    let (up, cancelled) = (end.clone(), end);
+    let up = end.clone();
+    let cancelled = end;
     listeners.borrow_mut().extend([
         window_event_listener(leptos::ev::pointerup, move |_| up()),
         window_event_listener(leptos::ev::pointercancel, move |_| cancelled()),

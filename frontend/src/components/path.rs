@@ -10,7 +10,9 @@ use crate::router::{Page, Router};
 /// Long paths are truncated in the middle.
 pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     let (head, tail, end) = split_path(path);
-    let (head, tail, end) = (head.to_owned(), tail.to_owned(), end.to_owned());
+    let head = head.to_owned();
+    let tail = tail.to_owned();
+    let end = end.to_owned();
     let end = (!end.is_empty()).then(|| view! { <span class="path-end">{end}</span> });
     view! {
         <span class="path" title=path.to_owned()>
@@ -37,7 +39,8 @@ pub(crate) fn path_suffix(path: &str) -> String {
 
 pub(crate) fn name_text(name: &str) -> impl IntoView + use<> {
     let (head, tail) = split_name(name);
-    let (head, tail) = (head.to_owned(), tail.to_owned());
+    let head = head.to_owned();
+    let tail = tail.to_owned();
     view! {
         <span class="path name" title=name.to_owned()>
             <span class="path-head">{head}</span>

@@ -33,7 +33,8 @@ pub(crate) fn identity_table(
         ("data", |znode| or_unknown(znode.identity.clone())),
     ];
     let row = |(name, read): Field| {
-        let (before, after) = (read(seen), now.map(read));
+        let before = read(seen);
+        let after = now.map(read);
         let differs = after.as_ref().is_some_and(|after| *after != before);
         view! {
             <tr class:differs=differs>

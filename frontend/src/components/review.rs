@@ -96,7 +96,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             ..
         } => {
             close();
-            let (subject, select) = (tree.path.clone(), Selection::Tree(SelectedTree { tree }));
+            let subject = tree.path.clone();
+            let select = Selection::Tree(SelectedTree { tree });
             let request = BulkRequest {
                 action: BulkAction::Delete {},
                 select,

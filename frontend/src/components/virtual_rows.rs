@@ -49,9 +49,11 @@ impl ListHandle {
     {
         let ticks = RwSignal::new(0_u32);
         let order = Memo::new(move |before: Option<&StableOrder<K, S>>| {
-            let (source, paused, visible) =
-                (source(), self.paused.get(), self.range.get_untracked());
-            let (now, tick) = (browser_time_ms(), ticks.get());
+            let source = source();
+            let paused = self.paused.get();
+            let visible = self.range.get_untracked();
+            let now = browser_time_ms();
+            let tick = ticks.get();
             keys.with(|keys| {
                 StableOrder::next(
                     before,

@@ -25,7 +25,8 @@ pub struct DiffLine {
 
 /// JSON on a single line is compared by its members, each on a line of its own.
 pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
-    let (before, after) = (split_lines(before), split_lines(after));
+    let before = split_lines(before);
+    let after = split_lines(after);
     let mut lines = Vec::new();
     let mut push = |kind, range: &[Line]| {
         lines.extend(range.iter().map(|line| DiffLine {
@@ -33,12 +34,14 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
             text: line.display(),
         }));
     };
-    let (mut next_before, mut next_after) = (0, 0);
+    let mut next_before = 0;
+    let mut next_after = 0;
     for (same_before, same_after) in common_lines(&before, &after) {
         push(DiffKind::Removed, &before[next_before..same_before]);
         push(DiffKind::Added, &after[next_after..same_after]);
         push(DiffKind::Same, &before[same_before..=same_before]);
-        (next_before, next_after) = (same_before + 1, same_after + 1);
+        next_before = same_before + 1;
+        next_after = same_after + 1;
     }
     push(DiffKind::Removed, &before[next_before..]);
     push(DiffKind::Added, &after[next_after..]);
@@ -148,10 +151,12 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
 /// Pairs common lines and 1:1 replacements, so that adjacent changes can be merged.
 fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
-    let (mut next_before, mut next_after) = (0, 0);
+    let mut next_before = 0;
+    let mut next_after = 0;
     let end = (before.len(), after.len());
     for (in_before, in_after) in common_lines(before, after).into_iter().chain([end]) {
-        let (removed, added) = (next_before..in_before, next_after..in_after);
+        let removed = next_before..in_before;
+        let added = next_after..in_after;
         if removed.len() == added.len() {
             // Nothing may follow a line without line end.
             let has_line_end = |line: &Line| line.text.ends_with('\n');
@@ -161,7 +166,8 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
             pairs.extend(removed.zip(added).filter(is_replaced));
         }
         pairs.push((in_before, in_after));
-        (next_before, next_after) = (in_before + 1, in_after + 1);
+        next_before = in_before + 1;
+        next_after = in_after + 1;
     }
     pairs.pop();
     pairs
@@ -209,7 +215,9 @@ fn split_lines(text: &str) -> Vec<Line<'_>> {
 
 /// Splits the text where indented JSON has line breaks.
 fn split_json(text: &str) -> Vec<Line<'_>> {
-    let (mut lines, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    let mut lines = Vec::new();
+    let mut start = 0;
+    let mut depth = 0_usize;
     let mut end_line = |end: usize, depth: usize| {
         if start < end {
             lines.push(Line {
@@ -219,7 +227,8 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
             start = end;
         }
     };
-    let (mut in_string, mut escaped) = (false, false);
+    let mut in_string = false;
+    let mut escaped = false;
     for (index, character) in text.bytes().enumerate() {
         if in_string {
             in_string = escaped || character != b'"';
@@ -251,18 +260,21 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
         .zip(after)
         .take_while(|(before, after)| before == after)
         .count();
-    let (before, after) = (&before[start..], &after[start..]);
+    let before = &before[start..];
+    let after = &after[start..];
     let same_at_end = before
         .iter()
         .rev()
         .zip(after.iter().rev())
         .take_while(|(before, after)| before == after);
     let end = same_at_end.count();
-    let (before, after) = (&before[..before.len() - end], &after[..after.len() - end]);
+    let before = &before[..before.len() - end];
+    let after = &after[..after.len() - end];
 
     let between = common_lines_between(before, after).into_iter();
     let between = between.map(|(in_before, in_after)| (start + in_before, start + in_after));
-    let (before_end, after_end) = (start + before.len(), start + after.len());
+    let before_end = start + before.len();
+    let after_end = start + after.len();
     (0..start)
         .map(|line| (line, line))
         .chain(between)
@@ -378,7 +390,8 @@ mod tests {
 
     #[test]
     fn single_line_json_is_compared_by_member() {
-        let (before, after) = (r#"{"a":1,"b":{"c":"x,}"}}"#, r#"{"a":1,"b":{"c":"y"}}"#);
+        let before = r#"{"a":1,"b":{"c":"x,}"}}"#;
+        let after = r#"{"a":1,"b":{"c":"y"}}"#;
         assert_eq!(
             summary(before, after),
             r#"={ =  "a":1, =  "b":{ -    "c":"x,}" +    "c":"y" =  } =}"#

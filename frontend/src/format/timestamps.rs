@@ -14,7 +14,8 @@ const ZONE: &str = " UTC";
 
 pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     let mut parts = Vec::new();
-    let (mut rest, mut from) = (sentence, 0);
+    let mut rest = sentence;
+    let mut from = 0;
     while let Some(index) = rest[from..].find(ZONE) {
         let end = from + index + ZONE.len();
         let start = end.checked_sub(EXAMPLE.len());
@@ -23,7 +24,8 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
         match timestamp {
             Some((start, millis)) => {
                 parts.extend([TextPart::Text(&rest[..start]), TextPart::Timestamp(millis)]);
-                (rest, from) = (&rest[end..], 0);
+                rest = &rest[end..];
+                from = 0;
             }
             None => from = end,
         }
@@ -48,10 +50,8 @@ mod tests {
     fn timestamps_are_found() {
         let at = Timestamp(1_769_860_800_000);
         let sentence = format!("ann holds this since {at:#}, and bob since {at:#}");
-        let (first, timestamp) = (
-            TextPart::Text("ann holds this since "),
-            TextPart::Timestamp(at.0),
-        );
+        let first = TextPart::Text("ann holds this since ");
+        let timestamp = TextPart::Timestamp(at.0);
         assert_eq!(
             split_timestamps(&sentence),
             [

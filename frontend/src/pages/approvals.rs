@@ -140,7 +140,8 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
         | Action::Restore(_) => Page::Tree(Some(subject.clone())),
     };
     let href = Route::new(&original.cluster, page).href();
-    let (requested_at, expires) = (original.requested_at, original.expires);
+    let requested_at = original.requested_at;
+    let expires = original.expires;
     let path = path_text(&subject);
     let card = view! {
         <article
@@ -235,7 +236,8 @@ fn znode_comparison(
     original: &ExpectedZnode,
     on_change: impl Fn() + Copy + 'static,
 ) -> Dynamic {
-    let (cluster, path) = (cluster.to_owned(), original.path.clone());
+    let cluster = cluster.to_owned();
+    let path = original.path.clone();
     let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
     let stat = Memo::new(move |_| {
         view.read(|node: &Option<Box<Node>>| {

@@ -109,13 +109,13 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
         .snapshots
         .iter()
         .find(|snapshot| snapshot.stat.owner().is_none())?;
-    let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
+    let reviews = expect_context::<Reviews>();
+    let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
-    let (entry_cluster, path) = (entry.cluster.clone(), snapshot.path.clone());
-    let (subject, audit_id) = (
-        path.parent().unwrap_or_else(ZnodePath::root),
-        entry.audit_id.clone(),
-    );
+    let entry_cluster = entry.cluster.clone();
+    let path = snapshot.path.clone();
+    let subject = path.parent().unwrap_or_else(ZnodePath::root);
+    let audit_id = entry.audit_id.clone();
     let disabled_reason = move || {
         if router.cluster() != entry_cluster {
             return Some(format!(

@@ -105,7 +105,8 @@ impl MapState {
 }
 
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
-    let (router, history) = (expect_context::<Router>(), expect_context::<History>());
+    let router = expect_context::<Router>();
+    let history = expect_context::<History>();
     let map = MapState {
         history,
         router,

@@ -92,7 +92,8 @@ pub(crate) fn Events() -> impl IntoView {
         }
     };
     let matching_events = Memo::new(move |_| {
-        let (filter, shown) = (filter.read(), shown.read());
+        let filter = filter.read();
+        let shown = shown.read();
         let matching = shown
             .events
             .iter()

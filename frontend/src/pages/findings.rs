@@ -54,10 +54,8 @@ pub(crate) fn Findings() -> impl IntoView {
         rows.get().into_iter().map(key).collect::<Vec<_>>()
     };
     let more = move || {
-        let (shown, total) = (
-            rows.with(Vec::len),
-            counts.read().as_ref().map_or(0, |(total, _)| *total),
-        );
+        let shown = rows.with(Vec::len);
+        let total = counts.read().as_ref().map_or(0, |(total, _)| *total);
         (total as usize > shown && limit.get() < MAX_ROWS).then(|| {
             view! {
                 <p class="footnote">

@@ -372,12 +372,16 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
 }
 
 fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
-    let (held, any) = (edge.held, edge.any);
-    let (from, to) = (edge.from.session(), edge.to.session());
+    let held = edge.held;
+    let any = edge.any;
+    let from = edge.from.session();
+    let to = edge.to.session();
     let edge = StoredValue::new(edge);
     let line = latest(move || {
-        let (layout, edge) = (graph.layout.read(), edge.read_value());
-        let (blocker, waiter) = (layout.cells.get(&edge.from)?, layout.cells.get(&edge.to)?);
+        let layout = graph.layout.read();
+        let edge = edge.read_value();
+        let blocker = layout.cells.get(&edge.from)?;
+        let waiter = layout.cells.get(&edge.to)?;
         Some(edge_path(
             *blocker,
             *waiter,
@@ -387,7 +391,8 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     let line_path = move || line.get().unwrap_or_default().0;
     let label_position = move || line.get().unwrap_or_default().1;
     let is_dimmed = Memo::new(move |_| {
-        let (highlighted, edge) = (graph.highlighted.read(), edge.read_value());
+        let highlighted = graph.highlighted.read();
+        let edge = edge.read_value();
         highlighted
             .as_ref()
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))

@@ -242,7 +242,8 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
 }
 
 fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
-    let (id, route) = (incident.id, incident_route(incident, list.router));
+    let id = incident.id;
+    let route = incident_route(incident, list.router);
     let permissions = expect_context::<Permissions>();
     let path = incident
         .about

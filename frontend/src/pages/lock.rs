@@ -84,7 +84,8 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     };
     let own_path = path.clone();
     let now = move || {
-        let (body, tree_path) = (body.clone(), own_path.clone());
+        let body = body.clone();
+        let tree_path = own_path.clone();
         view! {
             {dynamic(move || protection.get().map(protection_note))}
             {remedies::findings_with_cures(view, &znode, findings)}

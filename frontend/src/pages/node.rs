@@ -57,12 +57,14 @@ pub(crate) fn node_panel(
     let load = latest_response(fetched);
     Effect::new(move || {
         let route = version.get().and(router.route_untracked());
-        let (path, max_bytes) = (node_path.clone(), max_bytes.get());
+        let path = node_path.clone();
+        let max_bytes = max_bytes.get();
         load(async move { Some(api::node(&route?.cluster, &path, max_bytes).await) });
     });
     let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
-    let (exported_path, directory) = (znode.clone(), znode.clone());
+    let exported_path = znode.clone();
+    let directory = znode.clone();
     let export = move || {
         state
             .get()

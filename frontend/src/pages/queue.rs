@@ -40,7 +40,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("No queue at this path", "There is no page at this address.");
     };
-    let (limit, queue_path) = (RwSignal::new(FIRST_ROWS), znode.clone());
+    let limit = RwSignal::new(FIRST_ROWS);
+    let queue_path = znode.clone();
     let view = use_view(move || View::Queue {
         path: znode.clone(),
         start: 0,
@@ -134,7 +135,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         (false, ..) => loading_state(view, 8),
     };
     let truncated = move || {
-        let (shown, depth) = (loaded.get(), depth());
+        let shown = loaded.get();
+        let depth = depth();
         (filtered.get() && depth as usize > shown)
             .then(|| view! { <p class="footnote">{text::searched_items(shown, depth)}</p> })
     };
@@ -300,7 +302,8 @@ fn row(
         );
     };
     let worst = Memo::new(move |_| {
-        let (findings, name) = (findings.read(), name.read_value());
+        let findings = findings.read();
+        let name = name.read_value();
         let is_affected =
             |finding: &&Finding| finding.members.iter().any(|member| member.name() == *name);
         let worst = findings
@@ -441,7 +444,9 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     };
     let gone = Memo::new(move |_| item.with(Option::is_none));
     let is_locked = Memo::new(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
-    let (label, title, menu_name) = (name.clone(), name.clone(), name.clone());
+    let label = name.clone();
+    let title = name.clone();
+    let menu_name = name.clone();
     let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
     view! {
         <aside class="item-panel" aria-label=label data-testid="peek">

@@ -174,7 +174,8 @@ pub(crate) fn recipe_form(
     let state = RwSignal::new(TrialState::Incomplete);
     let request_number = StoredValue::new(0_u32);
     Effect::new(move || {
-        let (declaration, cluster) = (declaration.get(), router.cluster());
+        let declaration = declaration.get();
+        let cluster = router.cluster();
         request_number.update_value(|number| *number = number.wrapping_add(1));
         let own_number = request_number.try_get_value();
         let Some(declaration) = declaration else {

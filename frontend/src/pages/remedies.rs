@@ -194,7 +194,8 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     } else {
         "Cannot be repaired now"
     };
-    let (reason, offered) = (remedy.why.clone(), remedy.offered);
+    let reason = remedy.why.clone();
+    let offered = remedy.offered;
     let description = remedy.target.as_ref().map(|target| {
         format!(
             "Deletes only the znode `{}`. Its owner holds no lock.",

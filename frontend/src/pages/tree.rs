@@ -210,7 +210,8 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
     let directory = Memo::new(move |_| known.get().1);
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
-        let (directory, before) = (directory.get(), before.flatten());
+        let directory = directory.get();
+        let before = before.flatten();
         if directory.is_some() && before.is_some() && directory != before {
             router.set_query("q", "");
         }

@@ -121,7 +121,8 @@ impl BulkJobs {
     }
 
     pub(crate) fn stop(self, job: &BulkJob) {
-        let (cluster, digest) = (job.cluster.clone(), job.progress.digest.clone());
+        let cluster = job.cluster.clone();
+        let digest = job.progress.digest.clone();
         spawn_local(async move {
             match api::stop_bulk(&cluster, &digest).await {
                 Ok(progress) => self.update_job(&digest, |job| job.progress.state = progress.state),

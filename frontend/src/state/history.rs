@@ -63,7 +63,8 @@ impl History {
             let at = clock.moment.get().unwrap_or(now);
             TimeRange::following(before, at, span.get(), now)
         });
-        let (map, incidents) = (RwSignal::new(None), RwSignal::new(Vec::new()));
+        let map = RwSignal::new(None);
+        let incidents = RwSignal::new(Vec::new());
         let history = Self {
             router,
             clock,

@@ -60,7 +60,8 @@ impl Permissions {
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {
-        let (version, cluster) = (self.user.version(), self.router.cluster());
+        let version = self.user.version();
+        let cluster = self.router.cluster();
         if version == 0 || cluster.is_empty() {
             return None;
         }

@@ -232,7 +232,8 @@ impl Reviews {
             .target()
             .and(seen.or(plan.identities.first()))
             .cloned();
-        let (cluster, subject) = (request.cluster.clone(), plan.subject.clone());
+        let cluster = request.cluster.clone();
+        let subject = plan.subject.clone();
         self.open.set(Some(Review {
             cluster,
             subject,
@@ -279,8 +280,10 @@ impl Reviews {
     }
 
     fn show_toast(self, review: &Review, stage: Stage) {
-        let (action, target) = (review.action.name(), review.target_name());
-        let (unchanged, unknown) = ("Nothing was changed", "Result unknown");
+        let action = review.action.name();
+        let target = review.target_name();
+        let unchanged = "Nothing was changed";
+        let unknown = "Result unknown";
         let (title, body) = match stage {
             Stage::Finished(ExecutionResult {
                 outcome, refusal, ..

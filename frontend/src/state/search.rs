@@ -153,5 +153,6 @@ fn append(found: &mut SearchPage, page: SearchPage) {
     found.truncated += page.truncated;
     found.read += page.read;
     found.read_bytes += page.read_bytes;
-    (found.total, found.next) = (page.total, page.next);
+    found.total = page.total;
+    found.next = page.next;
 }

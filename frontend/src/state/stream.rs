@@ -517,7 +517,8 @@ pub(crate) fn use_cluster_view(
         }
     });
     Effect::new(move || {
-        let (requested, shown) = (handle.requested_id.get(), handle.shown_id.get_untracked());
+        let requested = handle.requested_id.get();
+        let shown = handle.shown_id.get_untracked();
         // If the request is refused, show the reason instead of the old content.
         let is_ready = || shown.is_none() || requested.is_none_or(|id| stream.is_answered(id));
         if requested != shown && is_ready() {

@@ -176,10 +176,8 @@ pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
 }
 
 pub fn bulk_toast(progress: &BulkProgress) -> String {
-    let (done, count) = (
-        format_number(u64::from(progress.done)),
-        format_number(u64::from(progress.count)),
-    );
+    let done = format_number(u64::from(progress.done));
+    let count = format_number(u64::from(progress.count));
     let title = format!("{} {}", bulk_title(&progress.action), progress.subject);
     if progress.is_finished() {
         format!(

@@ -35,11 +35,14 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
 
 /// Returns the `d` attribute of the edge from waiter to blocker, and the position of its label.
 pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
-    let ((bx, by), (wx, wy)) = (node_position(blocker), node_position(waiter));
+    let (bx, by) = node_position(blocker);
+    let (wx, wy) = node_position(waiter);
     if is_back_edge {
         // Run below both nodes, so that the cycle is visible.
-        let (from, to) = (wx + NODE_WIDTH / 2.0, bx + NODE_WIDTH / 2.0);
-        let (bottom, top) = (wy + NODE_HEIGHT, by + NODE_HEIGHT);
+        let from = wx + NODE_WIDTH / 2.0;
+        let to = bx + NODE_WIDTH / 2.0;
+        let bottom = wy + NODE_HEIGHT;
+        let top = by + NODE_HEIGHT;
         // Between two rows.
         let bottom_line = bottom.max(top) + BACK_EDGE_DEPTH;
         let path = format!(
@@ -52,8 +55,10 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
         );
         return (path, ((from + to) / 2.0, bottom_line + 4.0));
     }
-    let (from_y, to_y) = (wy + NODE_HEIGHT / 2.0, by + NODE_HEIGHT / 2.0);
-    let (to_x, bend) = (bx + NODE_WIDTH + 3.0, (CELL_SIZE.0 - NODE_WIDTH) * 0.5);
+    let from_y = wy + NODE_HEIGHT / 2.0;
+    let to_y = by + NODE_HEIGHT / 2.0;
+    let to_x = bx + NODE_WIDTH + 3.0;
+    let bend = (CELL_SIZE.0 - NODE_WIDTH) * 0.5;
     let path = format!(
         "M{wx} {from_y}C{} {from_y} {} {to_y} {to_x} {to_y}",
         wx - bend,

@@ -60,11 +60,9 @@ pub fn build_diagram(
     }
     let mut edges: BTreeMap<(Node, Node, String), Edge> = BTreeMap::new();
     for edge in &graph.edges {
-        let (from, to, lock) = (
-            shown_node(edge.blocker),
-            shown_node(edge.waiter),
-            edge.lock.to_string(),
-        );
+        let from = shown_node(edge.blocker);
+        let to = shown_node(edge.waiter);
+        let lock = edge.lock.to_string();
         if from == to || !shown.contains(&from) || !shown.contains(&to) {
             continue;
         }

@@ -66,7 +66,8 @@ fn depth_first<'a>(
     diagram: &'a Diagram,
     outgoing: &OutgoingEdges<'a>,
 ) -> (Vec<&'a Node>, Vec<&'a Node>, BTreeSet<&'a Edge>) {
-    let (mut preorder, mut topological) = (Vec::new(), Vec::new());
+    let mut preorder = Vec::new();
+    let mut topological = Vec::new();
     let mut back_edges = BTreeSet::new();
     let mut on_path: HashSet<&Node> = HashSet::new();
     let mut seen: HashSet<&Node> = HashSet::new();
@@ -185,10 +186,8 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
 pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Option<Node> {
     let current = *layout.cells.get(node)?;
     let distance = |cell: &Cell| {
-        let (column, row) = (
-            cell.column.abs_diff(current.column),
-            cell.row.abs_diff(current.row),
-        );
+        let column = cell.column.abs_diff(current.column);
+        let row = cell.row.abs_diff(current.row);
         match direction {
             Direction::Left if cell.column < current.column => Some((column, row)),
             Direction::Right if cell.column > current.column => Some((column, row)),

@@ -71,7 +71,8 @@ pub struct Workload {
 
 impl Workload {
     pub async fn start(options: Options) -> Self {
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let clients = Clients {
             connect: options.connect.clone(),
             log: options.client_log.clone(),

@@ -243,7 +243,8 @@ impl Catalog {
             let classify = |directory: Option<&Znode>| {
                 classify_child(declared.as_deref(), path, &name, directory?.child(&name)?)
             };
-            let (old, new) = (classify(before), classify(after));
+            let old = classify(before);
+            let new = classify(after);
             if old == new {
                 continue;
             }

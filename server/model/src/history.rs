@@ -307,14 +307,16 @@ impl QueueFlow {
 
     /// When the first item reached the head, if others have left since then.
     pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
-        let (head, last) = (self.head?, self.samples.back()?);
+        let head = self.head?;
+        let last = self.samples.back()?;
         (last.deleted != head.deleted).then_some(head.since)
     }
 
     fn observe_head(&mut self, items: Option<QueueItems<'_>>, at: Timestamp) {
         let first = items.and_then(|items| items.first());
         let (Some(first), Some(last)) = (first, self.samples.back().copied()) else {
-            (self.stalled_since, self.head) = (None, None);
+            self.stalled_since = None;
+            self.head = None;
             return;
         };
         let before = self

@@ -343,7 +343,8 @@ impl<'a> OrderedLock<'a> {
             .iter()
             .filter_map(|kind| MemberDirectory::of(directory, *kind))
             .collect();
-        let (state, waits_for) = (MemberState::Holding, WaitsFor::Predecessor);
+        let state = MemberState::Holding;
+        let waits_for = WaitsFor::Predecessor;
         Self {
             directories,
             mode: None,

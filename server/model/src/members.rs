@@ -427,7 +427,9 @@ impl<'a> Directory<'a> {
     /// The names of children of other kinds. Samples both ends of the directory and the first member of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
-        let (declared, path, own) = (self.declared(), self.path, kinds.to_vec());
+        let declared = self.declared();
+        let path = self.path;
+        let own = kinds.to_vec();
         let is_foreign = move |name: &Name, znode: &Znode| {
             let is_companion = own
                 .iter()
@@ -484,11 +486,9 @@ pub(crate) struct MemberDirectory<'a> {
 
 impl<'a> MemberDirectory<'a> {
     pub(crate) fn of(directory: &Directory<'a>, kind: MemberKind) -> Option<Self> {
-        let (path, znode, member_index) = (
-            directory.path.clone(),
-            directory.znode,
-            directory.member_index?,
-        );
+        let path = directory.path.clone();
+        let znode = directory.znode;
+        let member_index = directory.member_index?;
         Some(Self {
             path,
             znode,
@@ -501,7 +501,8 @@ impl<'a> MemberDirectory<'a> {
     /// The members in another directory of the same tree.
     pub(crate) fn at(directory: &Directory<'a>, path: ZnodePath, kind: MemberKind) -> Option<Self> {
         let member_index: &MemberIndex = directory.member_indexes.get(&path)?;
-        let (znode, members) = (directory.tree.get(&path)?, member_index.members(kind)?);
+        let znode = directory.tree.get(&path)?;
+        let members = member_index.members(kind)?;
         Some(Self {
             path,
             znode,
@@ -534,7 +535,8 @@ impl<'a> MemberDirectory<'a> {
         state: MemberState,
         waits_for: Option<ZnodePath>,
     ) -> Option<Member> {
-        let (path, znode) = (self.path_of(position)?, self.znode.child(&position.name)?);
+        let path = self.path_of(position)?;
+        let znode = self.znode.child(&position.name)?;
         // A declaration says how members are numbered and named.
         let (identity, is_numbered) = match self
             .member_index

@@ -37,7 +37,8 @@ impl<'a> QueueItems<'a> {
         let members = member_index.members(queue.item_kind)?;
         let claims = queue.claims.as_ref().and_then(|path| tree.get(path));
         let directory = tree.get(&queue.items)?;
-        let (visible_directory, visible_claims) = (directory, claims);
+        let visible_directory = directory;
+        let visible_claims = claims;
         Some(Self {
             queue,
             directory,
@@ -112,7 +113,8 @@ impl<'a> QueueItems<'a> {
 
     pub(crate) fn item(&self, name: &str) -> Option<Item> {
         let (name, child) = self.directory.child_map().get_key_value(name)?;
-        let (znode, visible) = (child.znode(), self.visible_directory.child(name)?);
+        let znode = child.znode();
+        let visible = self.visible_directory.child(name)?;
         let child = self.classify(name, znode)?;
         let stat = znode.stat();
         let taken_by = self.claim(name).and_then(|(_, session)| session);
@@ -187,10 +189,8 @@ impl<'a> QueueItems<'a> {
         claims
             .filter(|(item, ..)| self.directory.child(item).is_some())
             .filter_map(|(item, name, claim)| {
-                let (item, path) = (
-                    self.queue.items.child(item),
-                    self.queue.claims.as_ref()?.child(name),
-                );
+                let item = self.queue.items.child(item);
+                let path = self.queue.claims.as_ref()?.child(name);
                 Some((item.ok()?, path.ok()?, claim.stat()))
             })
     }

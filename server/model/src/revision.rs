@@ -176,7 +176,9 @@ impl Revision {
             at,
             ..
         } = &mut self.state;
-        let (old_tree, old_catalog, at) = (&old.tree, &old.catalog, *at);
+        let old_tree = &old.tree;
+        let old_catalog = &old.catalog;
+        let at = *at;
         history.update(&Change {
             old_tree,
             old_catalog,

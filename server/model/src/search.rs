@@ -391,7 +391,8 @@ fn split_regex(text: &str) -> Option<(&str, &str)> {
         is_escaped = c == '\\' && !is_escaped;
         is_end
     })?;
-    let (pattern, rest) = (&body[..end], &body[end + 1..]);
+    let pattern = &body[..end];
+    let rest = &body[end + 1..];
     (end > 0 && (rest.is_empty() || rest.starts_with(char::is_whitespace)))
         .then_some((pattern, rest))
 }

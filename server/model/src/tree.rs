@@ -321,7 +321,8 @@ impl Tree {
         let (Some(parent), Some(znode)) = (path.parent(), self.get(path)) else {
             return false;
         };
-        let (removed, bytes) = (znode.descendants().saturating_add(1), znode.subtree_bytes());
+        let removed = znode.descendants().saturating_add(1);
+        let bytes = znode.subtree_bytes();
         let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg())
         else {
             return false;

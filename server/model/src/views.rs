@@ -61,10 +61,8 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
             let Some(mut lock) = lock(revision, path, MAX_MEMBERS) else {
                 return Content::Lock(LockDetail::default());
             };
-            let (holders, waiters) = (
-                std::mem::take(&mut lock.holders),
-                std::mem::take(&mut lock.waiters),
-            );
+            let holders = std::mem::take(&mut lock.holders);
+            let waiters = std::mem::take(&mut lock.waiters);
             let because = lock_detection_reason(revision, path);
             let (remedies, cures) = remedies(revision, path);
             let lock = Some(Box::new(lock));

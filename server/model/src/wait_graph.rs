@@ -122,7 +122,8 @@ impl WaitAnalysis {
         let left_out = saturating_u32(order.len().saturating_sub(WaitGraph::MAX_SESSIONS));
         order.truncate(WaitGraph::MAX_SESSIONS);
         let sessions = order.iter().map(|index| {
-            let (session, blocked) = (&input.sessions[*index], self.blocked_by_session[*index]);
+            let session = &input.sessions[*index];
+            let blocked = self.blocked_by_session[*index];
             WaitNode {
                 session: session.id,
                 identity: session.identity.clone(),

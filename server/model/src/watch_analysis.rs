@@ -97,7 +97,8 @@ impl WatchAnalysis {
         own_session: Option<SessionId>,
     ) -> Self {
         let reports = WatchedLock::all(tree, catalog, report).map(|lock| {
-            let (path, at) = (lock.directory.path, lock.watches.at);
+            let path = lock.directory.path;
+            let at = lock.watches.at;
             let mut latest = lock.problems(own_session);
             // A report without evidence does not reset a failed holder check.
             let is_open = |holder: &&(ZnodePath, Zxid)| {
@@ -226,7 +227,8 @@ impl<'a> WatchedLock<'a> {
         report: &'a SessionReport,
     ) -> impl Iterator<Item = Self> {
         report.watches.iter().filter_map(|(path, watches)| {
-            let (directory, lock) = (catalog.directory(tree, path)?, catalog.locks.get(path)?);
+            let directory = catalog.directory(tree, path)?;
+            let lock = catalog.locks.get(path)?;
             Some(Self {
                 directory,
                 lock,

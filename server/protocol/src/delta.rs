@@ -156,7 +156,9 @@ impl Content {
                     cures,
                 },
             ) => {
-                (detail.lock, detail.because, detail.cures) = (Some(lock), because, cures);
+                detail.lock = Some(lock);
+                detail.because = because;
+                detail.cures = cures;
                 remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
                 waiters.apply(&mut detail.waiters, Member::order);
@@ -174,7 +176,8 @@ impl Content {
                     because,
                 },
             ) => {
-                (detail.queue, detail.because) = (Some(queue), because);
+                detail.queue = Some(queue);
+                detail.because = because;
                 items.apply(&mut detail.items, Item::order);
             }
             (
@@ -185,7 +188,8 @@ impl Content {
                     sources,
                 },
             ) => {
-                (list.total, list.sources) = (total, sources);
+                list.total = total;
+                list.sources = sources;
                 rows.apply(&mut list.rows, Session::order);
             }
             (Self::Children(list), Delta::Children { list: head, rows }) => {
@@ -203,7 +207,8 @@ impl Content {
                     append,
                 },
             ) => {
-                (journal.dropped, journal.newest) = (dropped, newest);
+                journal.dropped = dropped;
+                journal.newest = newest;
                 journal.events.extend(append);
                 let surplus = journal.events.len().saturating_sub(journal.limit as usize);
                 journal.events.drain(..surplus);

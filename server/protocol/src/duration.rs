@@ -3,7 +3,9 @@
 /// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
 pub fn format_duration(millis: u64) -> String {
     let seconds = millis / 1000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3600;
+    let days = seconds / 86_400;
     if millis < 10_000 {
         format!("{}.{} s", seconds, millis % 1000 / 100)
     } else if minutes == 0 {

@@ -270,8 +270,10 @@ impl Lock {
     pub fn sort_key(&self, sort: LockSort) -> [i64; 3] {
         // A lock that nobody holds or waits for comes last.
         let since = |time: Option<Timestamp>| time.map_or(i64::MAX, |time| time.0);
-        let (held, waiting) = (since(self.held_since), since(self.waiting_since));
-        let (behind, blocked) = (-i64::from(self.behind), -i64::from(self.blocked));
+        let held = since(self.held_since);
+        let waiting = since(self.waiting_since);
+        let behind = -i64::from(self.behind);
+        let blocked = -i64::from(self.blocked);
         match sort {
             LockSort::Blocked => [behind, blocked, held],
             LockSort::Held => [held, behind, blocked],

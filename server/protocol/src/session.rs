@@ -74,7 +74,8 @@ impl Session {
     /// The order of two sessions in a list: those that block the most first, then those that wait, then by age.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |session: &Self| {
-            let (behind, waits) = (session.behind, session.waits.len());
+            let behind = session.behind;
+            let waits = session.waits.len();
             (
                 std::cmp::Reverse(behind),
                 std::cmp::Reverse(waits),

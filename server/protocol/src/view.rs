@@ -106,7 +106,8 @@ pub struct ChildRange {
 impl ChildRange {
     /// The first children by name.
     pub fn first(path: ZnodePath, limit: u32) -> Self {
-        let (query, sort) = (String::new(), ChildSort::Name);
+        let query = String::new();
+        let sort = ChildSort::Name;
         Self {
             path,
             query,

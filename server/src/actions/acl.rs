@@ -29,7 +29,9 @@ pub(super) async fn replace_acls(
     audit_id: &str,
     audit: &AuditLog,
 ) -> Verdict {
-    let (mut unchanged, mut saved, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+    let mut unchanged = Vec::new();
+    let mut saved = Vec::new();
+    let mut skipped = Vec::new();
     let mut reads = pipelined(
         changes
             .iter()
@@ -98,7 +100,8 @@ pub(super) async fn resolve_acls(
     changes: &[AclChange],
 ) -> Result<Verdict, Error> {
     session.sync().await?;
-    let (mut skipped, mut is_certain) = (Vec::new(), true);
+    let mut skipped = Vec::new();
+    let mut is_certain = true;
     for change in changes {
         let refusal = match change.was_executed(session).await? {
             Some(true) => continue,

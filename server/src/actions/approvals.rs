@@ -52,10 +52,8 @@ impl Actions {
         let visible =
             request.and_then(|request| Some((self.context_of(principal, &request)?, request)));
         let (context, request) = visible.ok_or_else(unknown_request)?;
-        let (approval, paths) = (
-            BTreeSet::from([Permission::Approve]),
-            affected_paths(&request.plan),
-        );
+        let approval = BTreeSet::from([Permission::Approve]);
+        let paths = affected_paths(&request.plan);
         let checked = app
             .authorizer
             .check(principal, &approval, &paths, &request.cluster);
@@ -341,7 +339,8 @@ mod tests {
     #[test]
     fn approval_is_bound_to_request_and_used_once() {
         let (approvals, ann, bob) = fixture();
-        let (one, two) = (plan("1"), plan("2"));
+        let one = plan("1");
+        let two = plan("2");
         let (request, new) = approvals.request(&ann, request_for(&one)).unwrap();
         assert!(new && !approvals.request(&ann, request_for(&one)).unwrap().1);
         assert!(
@@ -449,7 +448,8 @@ mod tests {
     #[test]
     fn expired_requests_are_gone() {
         let (approvals, ann, bob) = fixture();
-        let (one, two) = (plan("1"), plan("2"));
+        let one = plan("1");
+        let two = plan("2");
         let (approved, _) = approvals.request(&ann, request_for(&one)).unwrap();
         approvals.decide(&bob, &approved.id, "1", true, "").unwrap();
         let (waiting, _) = approvals.request(&ann, request_for(&two)).unwrap();

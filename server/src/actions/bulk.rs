@@ -85,7 +85,8 @@ impl ActionContext {
     pub async fn plan_bulk(&self, request: BulkRequest) -> Result<BulkPlanBody, Refusal> {
         let kind = request.action.name();
         let planned = self.plan_job(request).await;
-        let (audit, principal) = (&self.app.audit, &self.principal);
+        let audit = &self.app.audit;
+        let principal = &self.principal;
         let planned = audit
             .record_if_denied(principal, kind, Some(self.name()), None, planned)
             .await;
@@ -94,7 +95,8 @@ impl ActionContext {
             visible.redact_text(None, &mut refusal.detail);
             refusal
         })?;
-        let (mut plan, requirements) = (job.plan.clone(), job.requirements.clone());
+        let mut plan = job.plan.clone();
+        let requirements = job.requirements.clone();
         if requirements.approvals > 0 {
             plan.warnings
                 .push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
@@ -118,8 +120,10 @@ impl ActionContext {
         validate(request)?;
         let job = self.visible_job(digest)?;
         let started = self.start_bulk(&job, request);
-        let (audit, principal) = (&self.app.audit, &self.principal);
-        let (kind, subject) = (job.plan.action.name(), Some(&job.plan.subject));
+        let audit = &self.app.audit;
+        let principal = &self.principal;
+        let kind = job.plan.action.name();
+        let subject = Some(&job.plan.subject);
         audit
             .record_if_denied(principal, kind, Some(self.name()), subject, started)
             .await?;
@@ -142,10 +146,8 @@ impl ActionContext {
             confirmed: true,
             approved: false,
         };
-        let (principal, permissions) = (
-            &self.principal,
-            Permission::for_action(&job.items[0].action),
-        );
+        let principal = &self.principal;
+        let permissions = Permission::for_action(&job.items[0].action);
         let permit = self
             .app
             .authorizer
@@ -164,7 +166,8 @@ impl ActionContext {
             request: request.clone(),
             permit,
         };
-        let (running, job) = (self.app.tasks.spawn(run.run()), job.clone());
+        let running = self.app.tasks.spawn(run.run());
+        let job = job.clone();
         self.app.tasks.spawn(async move {
             if let Err(error) = running.await {
                 tracing::error!(%error, "a bulk job crashed");
@@ -351,8 +354,9 @@ impl BulkJob {
 
     fn end(&self, state: BulkState, reason: Option<String>) {
         let mut progress = self.progress.lock();
-        (progress.state, progress.reason, progress.ended_at) =
-            (Some(state), reason, Some(clock::now()));
+        progress.state = Some(state);
+        progress.reason = reason;
+        progress.ended_at = Some(clock::now());
     }
 
     fn progress(&self, after: usize, limit: usize) -> BulkProgress {

@@ -255,8 +255,10 @@ impl Execution {
 
     /// Verifies the znodes of the plan, and commits its transaction.
     async fn commit(&mut self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
-        let (plan, permit, entry, restored) =
-            (&self.plan, &self.permit, &self.entry, &self.restored);
+        let plan = &self.plan;
+        let permit = &self.permit;
+        let entry = &self.entry;
+        let restored = &self.restored;
         if !permit.covers(&entry.cluster, &affected_paths(plan)) {
             tracing::error!(
                 audit_id = entry.audit_id,
@@ -305,7 +307,8 @@ impl Execution {
                 .record_missing_marker(&entry.audit_id)
                 .await
                 .map_err(Refusal::from)?;
-            (self.marker, has_marker) = (Marker::Missing, false);
+            self.marker = Marker::Missing;
+            has_marker = false;
             transaction.pop();
             transaction.verify_again(session, plan).await?;
             result = session.commit(&transaction.writes).await;
@@ -314,7 +317,8 @@ impl Execution {
         match result {
             Ok(created) => {
                 reach("committed").await;
-                let (session, audit_id) = (session.clone(), entry.audit_id.clone());
+                let session = session.clone();
+                let audit_id = entry.audit_id.clone();
                 tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
                 Ok(Commit {
                     created: transaction.created_paths(plan, created),
@@ -457,7 +461,8 @@ struct OpenAction {
 
 impl OpenAction {
     fn resolve_later(self, app: &App, cluster: &MirroredCluster) {
-        let (app, cluster) = (app.clone(), cluster.clone());
+        let app = app.clone();
+        let cluster = cluster.clone();
         app.tasks.clone().spawn(async move {
             // If the server stops, it continues after the next start.
             if let Some(verdict) = app
@@ -585,7 +590,8 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     }
     for intent in app.audit.open_actions().await? {
         let Some(cluster) = app.cluster(&intent.cluster) else {
-            let (audit_id, cluster) = (&intent.audit_id, &intent.cluster);
+            let audit_id = &intent.audit_id;
+            let cluster = &intent.cluster;
             tracing::warn!(
                 audit_id,
                 cluster,

@@ -211,7 +211,9 @@ impl Transaction {
                 .find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
             found.ok_or_else(missing_identity)
         };
-        let (mut checks, mut body, mut unlock) = (Vec::new(), Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut body = Vec::new();
+        let mut unlock = Vec::new();
         let mut touched = BTreeMap::new();
         let mut directories = BTreeSet::new();
         for (index, step) in plan.steps.iter().enumerate() {

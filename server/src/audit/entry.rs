@@ -95,10 +95,8 @@ pub(super) fn new_event(
     cluster: Option<&str>,
     path: Option<&ZnodePath>,
 ) -> AuditEntry {
-    let (cluster, path) = (
-        cluster.unwrap_or(ALL_CLUSTERS).to_owned(),
-        path.map(ToString::to_string),
-    );
+    let cluster = cluster.unwrap_or(ALL_CLUSTERS).to_owned();
+    let path = path.map(ToString::to_string);
     AuditEntry {
         cluster,
         path,

@@ -188,7 +188,8 @@ mod tests {
             ("/secret/entry-", "/open/a", ""),
             ("/open/entry-", "/secret/a", ""),
         ] {
-            let (mut plan, data) = (json!(plan("/open/x")), "MDEyMzQ1Njc4OQ==");
+            let mut plan = json!(plan("/open/x"));
+            let data = "MDEyMzQ1Njc4OQ==";
             plan["action"] = json!({"type": "put", "queue": "/open", "data": data});
             plan["steps"] =
                 json!([{"op": "create", "prefix": prefix, "data": data, "acl_of": "/open"}]);

@@ -151,7 +151,8 @@ impl Authorizer {
         paths: &BTreeSet<ZnodePath>,
         cluster: &str,
     ) -> Result<Requirements, Refusal> {
-        let (policy, role) = (self.policy(), principal.role);
+        let policy = self.policy();
+        let role = principal.role;
         let visibility = policy.visibility(role, cluster);
         let mut requirements = Requirements::default();
         for permission in permissions.iter().copied() {
@@ -241,7 +242,8 @@ impl Authorizer {
         else {
             return Ok(());
         };
-        let (policy, role) = (self.policy(), principal.role);
+        let policy = self.policy();
+        let role = principal.role;
         let denied = paths.find_map(|path| {
             let mut permissions = permissions.iter();
             let denied =
@@ -428,7 +430,8 @@ impl RateLimiter {
                 .filter(|_| times.len() >= limit.max_actions as usize)
             {
                 let wait = limit.period - now.duration_since(*first);
-                let (max_actions, period) = (limit.max_actions, limit.period.as_secs());
+                let max_actions = limit.max_actions;
+                let period = limit.period.as_secs();
                 let detail = format!(
                     "the limit is {max_actions} actions in {period} s; try again in {} s",
                     wait.as_secs() + 1
@@ -613,7 +616,8 @@ mod tests {
                     [[policy]]\npath = '/y/**'\nrequire = { typed = true, reason = true }\n\
                     [[policy]]\npath = '/slow/**'\nrate = '2/1h/user'";
         let (_folder, authorizer) = authorizer(toml, false);
-        let (ann, permissions) = (principal("ann", Admin), [Permission::Release].into());
+        let ann = principal("ann", Admin);
+        let permissions = [Permission::Release].into();
         for (path, justification, expected) in [
             ("/t/x", JUSTIFIED, Some(RefusalCode::NoTicket)),
             (

@@ -135,7 +135,8 @@ impl Policy {
             None => permission.check_role(role)?,
             Some(rule) if rule.allows(role, permission) => {}
             Some(rule) => {
-                let (path, name) = (&rule.path, permission.name());
+                let path = &rule.path;
+                let name = permission.name();
                 return Err(format!(
                     "the rule for `{path}` does not allow `{name}` to the role {role}"
                 ));

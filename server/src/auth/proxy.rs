@@ -105,11 +105,9 @@ pub(super) mod tests {
     fn ambiguous_or_foreign_proxy_headers_are_rejected() {
         let config = config();
         let secret = ("x-proxy-secret", "0123456789abcdef");
-        let (ann, bob, zk) = (
-            ("x-forwarded-user", "ann"),
-            ("x-forwarded-user", "bob"),
-            ("x-forwarded-groups", "a, zk"),
-        );
+        let ann = ("x-forwarded-user", "ann");
+        let bob = ("x-forwarded-user", "bob");
+        let zk = ("x-forwarded-groups", "a, zk");
         let proxy = "10.0.0.1";
         let cases: &[Case] = &[
             (proxy, &[secret, ann, zk], Some(Role::Admin)),

@@ -112,7 +112,8 @@ impl SavedSession {
             session: Some(key),
             ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
         };
-        let (started_at, last_used_at) = (instant(self.started_at)?, instant(self.last_used_at)?);
+        let started_at = instant(self.started_at)?;
+        let last_used_at = instant(self.last_used_at)?;
         let session = UserSession {
             principal,
             public_id,
@@ -239,7 +240,8 @@ impl Sessions {
             sessions.remove(&key);
             return None;
         }
-        (session.last_used_at, session.address) = (now, address);
+        session.last_used_at = now;
+        session.address = address;
         self.unsaved.store(true, Ordering::Relaxed);
         Some(Principal {
             address,
@@ -269,7 +271,8 @@ impl Sessions {
         let now = Instant::now();
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let info = |(key, session): (&SessionKey, &UserSession)| {
-            let (age, unused) = (now - session.started_at, now - session.last_used_at);
+            let age = now - session.started_at;
+            let unused = now - session.last_used_at;
             let left = session
                 .idle
                 .saturating_sub(unused)

@@ -228,10 +228,8 @@ impl LoginThrottle {
     ) {
         let index = |hash: u64| usize::try_from(hash % Self::TABLE_SIZE as u64).unwrap_or_default();
         let network = client_network(address).to_string();
-        let (name_hash, address_hash) = (
-            self.keyed_hash("name", name),
-            self.keyed_hash("address", &network),
-        );
+        let name_hash = self.keyed_hash("name", name);
+        let address_hash = self.keyed_hash("address", &network);
         let pair_hash = self.keyed_hash("pair", &format!("{network}/{name}"));
         let mut tables = self.failures.lock();
         let tables = &mut *tables;

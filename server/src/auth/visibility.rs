@@ -491,14 +491,16 @@ impl VisibleRevision {
     /// Redacts a znode that was read from ZooKeeper.
     pub fn redact_node(&self, node: &mut Node, role: Role) {
         if !self.visibility.can_see_data(&node.path) {
-            (node.data, node.readable) = (Bytes::default(), false);
+            node.data = Bytes::default();
+            node.readable = false;
         }
         // These count hidden children, too.
         if !self.visibility.is_unrestricted()
             && let Some(visible) = self.node(&node.path)
         {
             node.stat.num_children = visible.stat.num_children;
-            (node.stat.cversion, node.stat.pzxid) = (visible.stat.cversion, visible.stat.pzxid);
+            node.stat.cversion = visible.stat.cversion;
+            node.stat.pzxid = visible.stat.pzxid;
         }
         redact_acl(node.acl.as_deref_mut().unwrap_or_default(), role);
     }
@@ -508,7 +510,8 @@ impl VisibleRevision {
             return;
         }
         let FindingList { counts, rows, .. } = self.findings(None, views::MAX_OVERVIEW_FINDINGS);
-        (overview.findings, overview.finding_counts) = (rows, counts);
+        overview.findings = rows;
+        overview.finding_counts = counts;
         overview
             .top_locks
             .iter_mut()

@@ -216,7 +216,8 @@ impl Client {
         parameters: &Parameters<'_>,
     ) -> Result<Value, Failure> {
         let limit = View::MAX_ROWS.to_string();
-        let (mut items, mut after) = (Vec::new(), None::<String>);
+        let mut items = Vec::new();
+        let mut after = None::<String>;
         loop {
             let mut parameters = [parameters, &[("limit", &limit)]].concat();
             parameters.extend(after.as_deref().map(|after| ("after", after)));

@@ -40,7 +40,8 @@ impl Source {
             .freshness
             .age_ms
             .map(|age| format!(" The console's data is {} old.", format_duration(age)));
-        let (address, cause) = (self.address(), self.cause());
+        let address = self.address();
+        let cause = self.cause();
         let message = format!(
             "cannot read ZooKeeper{address}: {cause}{} (not_live)",
             age.unwrap_or_default()

@@ -298,7 +298,8 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
         };
         Ok::<_, Failure>(page.items.into_iter().rev().map(entry).collect::<Vec<_>>())
     };
-    let (mut open, mut rows) = (children(root, 1).await?, Vec::new());
+    let mut open = children(root, 1).await?;
+    let mut rows = Vec::new();
     while let Some((path, level, child)) = open.pop() {
         if level < depth && child.num_children > 0 {
             match children(&path, level + 1).await {

@@ -118,7 +118,8 @@ impl Sources {
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
         serde_path_to_error::deserialize(Value::Table(self.table.clone())).map_err(|error| {
             let key = error.path().to_string().replace('[', ".").replace(']', "");
-            let (why, source) = (without_value(error.inner().message()), self.source(&key));
+            let why = without_value(error.inner().message());
+            let source = self.source(&key);
             let advice = if why.ends_with("expected a string") {
                 "add quotes in"
             } else {
@@ -140,7 +141,8 @@ impl Sources {
 impl Config {
     /// The values that are in force, without secrets.
     pub fn settings(&self) -> Result<Vec<Setting>, Error> {
-        let (flags, mut sources) = (&self.flags, Sources::read(&self.flags)?);
+        let flags = &self.flags;
+        let mut sources = Sources::read(&self.flags)?;
         if !flags.zookeeper.is_empty() {
             sources.table.remove("cluster");
         }
@@ -199,10 +201,8 @@ impl Config {
             add("read_only", true.into(), &flag_source("read-only"));
         }
         for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
-            let (connect, source) = (
-                cluster.mirror_access.connect.to_string(),
-                flag_source("zookeeper"),
-            );
+            let connect = cluster.mirror_access.connect.to_string();
+            let source = flag_source("zookeeper");
             add(
                 &format!("cluster.{index}.name"),
                 cluster.name.clone().into(),
@@ -335,7 +335,8 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
 
 /// Each value with its complete key. Lists of plain values stay whole.
 fn flatten(table: Table) -> BTreeMap<String, Value> {
-    let (mut values, mut pending) = (BTreeMap::new(), Vec::from_iter(table));
+    let mut values = BTreeMap::new();
+    let mut pending = Vec::from_iter(table);
     while let Some((key, value)) = pending.pop() {
         match value {
             Value::Table(table) => {

@@ -62,8 +62,10 @@ pub(super) async fn permissions(
     context: ClusterContext,
     Query(PathQuery { path: text }): Query<PathQuery>,
 ) -> Result<Json<PermissionsBody>, Problem> {
-    let (path, name) = (parse_path(&text)?, context.name());
-    let (authorizer, principal) = (&context.app.authorizer, &context.principal);
+    let path = parse_path(&text)?;
+    let name = context.name();
+    let authorizer = &context.app.authorizer;
+    let principal = &context.principal;
     let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
     let permissions = Permission::all().map(|permission| {
         // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
@@ -117,7 +119,8 @@ pub(super) async fn freeze(
         .await;
     // Freezing must work on a full disk. Unfreezing needs the audit log.
     let event = if on { event.ok() } else { Some(event?) };
-    let (shared, by) = (app.clone(), on.then(|| principal.name.clone()));
+    let shared = app.clone();
+    let by = on.then(|| principal.name.clone());
     let saved =
         tokio::task::spawn_blocking(move || shared.authorizer.freeze.set(by, &reason)).await;
     let error = match saved {

@@ -112,7 +112,8 @@ pub(super) async fn action(
         .retain(|snapshot| visibility.can_see(&snapshot.path));
     for snapshot in &mut action.snapshots {
         if !visibility.can_see_data(&snapshot.path) {
-            (snapshot.data, snapshot.masked) = (Bytes::default(), true);
+            snapshot.data = Bytes::default();
+            snapshot.masked = true;
         }
     }
     Ok(Json(action))

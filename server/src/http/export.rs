@@ -139,7 +139,8 @@ pub(super) async fn export(
         "{znodes} znodes{}",
         if with_acls { " with their ACLs" } else { "" }
     );
-    let (principal, name) = (&context.principal, context.name());
+    let principal = &context.principal;
+    let name = context.name();
     app.audit
         .record_cluster_event(principal, "export", name, Some(&path), detail)
         .await?;
@@ -220,7 +221,8 @@ impl Export {
     async fn read_line(&self, path: ZnodePath) -> Result<ExportedZnode, Error> {
         let record = self.revision.record(&path).cloned().unwrap_or_default();
         let stat = record.stat;
-        let (session, children_created) = (stat.owner(), stat.children_created());
+        let session = stat.owner();
+        let children_created = stat.children_created();
         let mut line = ExportedZnode {
             path,
             session,

@@ -151,7 +151,8 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
 /// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client that is still sending when the
 /// connection closes would not see the response.
 async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8>> {
-    let (mut read, mut length) = (Vec::new(), 0_usize);
+    let mut read = Vec::new();
+    let mut length = 0_usize;
     let mut chunks = body.into_data_stream();
     while let Some(Ok(chunk)) = chunks.next().await {
         length = length.saturating_add(chunk.len());

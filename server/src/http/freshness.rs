@@ -42,7 +42,8 @@ pub(super) async fn add_headers(
     };
     let moment = Query::<Moment>::try_from_uri(request.uri()).ok();
 
-    let (started, before) = (Instant::now(), Observation::of(&cluster));
+    let started = Instant::now();
+    let before = Observation::of(&cluster);
     let mut response = next.run(request).await;
     let freshness = match &moment {
         Some(moment) => past(&cluster, moment.at),

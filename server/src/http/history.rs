@@ -55,7 +55,8 @@ pub(super) async fn lock(
         limit,
     }): Query<TimelineQuery>,
 ) -> Result<Json<LockTimeline>, Problem> {
-    let (path, limit) = (parse_path(&path)?, parse_limit(limit, 1_000)?);
+    let path = parse_path(&path)?;
+    let limit = parse_limit(limit, 1_000)?;
     Ok(Json(
         cluster
             .lock_timeline(&path, time_range(from, to)?, limit)

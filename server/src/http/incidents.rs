@@ -97,7 +97,9 @@ pub(super) async fn mute(
     Path(IncidentId { id }): Path<IncidentId>,
     Body(MuteRequest { minutes }): Body<MuteRequest>,
 ) -> Result<Json<Incident>, Problem> {
-    let (app, principal, cluster) = (&context.app, &context.principal, context.name());
+    let app = &context.app;
+    let principal = &context.principal;
+    let cluster = context.name();
     let record = find(&context, &id);
     let path = record
         .as_ref()

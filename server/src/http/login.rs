@@ -95,7 +95,8 @@ fn create_session(
     headers: &HeaderMap,
     principal: Principal,
 ) -> Option<(HeaderValue, Principal)> {
-    let (name, address) = (&app.authenticator.cookies.session_name(), principal.address);
+    let name = &app.authenticator.cookies.session_name();
+    let address = principal.address;
     let sessions = &app.authenticator.sessions;
     let previous =
         authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));

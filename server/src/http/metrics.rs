@@ -130,7 +130,8 @@ fn register_process(registry: &mut Registry) -> Option<()> {
     /// `USER_HZ`, which is the same for all programs on Linux.
     const TICKS_PER_SECOND: f64 = 100.0;
     let read = |file: &str| std::fs::read_to_string(file).ok();
-    let (stat, status) = (read("/proc/self/stat")?, read("/proc/self/status")?);
+    let stat = read("/proc/self/stat")?;
+    let status = read("/proc/self/status")?;
     // The numbers are those of proc(5). The second field may contain spaces.
     let field = |number: usize| {
         stat.rsplit_once(')')?
@@ -222,7 +223,9 @@ impl Collector for Gauges {
 }
 
 fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
-    let (stats, revision, now) = (cluster.stats(), cluster.revision(), clock::now());
+    let stats = cluster.stats();
+    let revision = cluster.revision();
+    let now = clock::now();
     let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
         let cluster = ("cluster", revision.info().name.as_str());
         let labels = std::iter::once(&cluster)

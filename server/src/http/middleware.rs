@@ -44,7 +44,8 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         return Problem::internal().into_response();
     };
     let peer = peer.ip().to_canonical();
-    let (listen, authenticator) = (&app.config.listen, &app.authenticator);
+    let listen = &app.config.listen;
+    let authenticator = &app.authenticator;
     let is_unencrypted =
         listen.is_reachable_remotely() && !listen.has_certificate() && !peer.is_loopback();
     if is_unencrypted
@@ -309,7 +310,8 @@ mod tests {
                     headers.extend(site.map(|site| ("sec-fetch-site", site)));
                     headers.extend(origin.map(|origin| ("origin", origin)));
                     headers.extend(csrf.map(|value| ("x-zooscope", value)));
-                    let (own_site, own_origin) = ("same-origin", "http://localhost:9180");
+                    let own_site = "same-origin";
+                    let own_origin = "http://localhost:9180";
                     let is_known = site.is_some() || origin.is_some();
                     let is_own = site.is_none_or(|site| site == own_site)
                         && origin.is_none_or(|origin| origin == own_origin);
@@ -318,15 +320,11 @@ mod tests {
                 }
             }
         }
-        let (own, other) = (
-            ("origin", "http://localhost:9180"),
-            ("origin", "http://evil.example"),
-        );
+        let own = ("origin", "http://localhost:9180");
+        let other = ("origin", "http://evil.example");
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));
-        let (own, other) = (
-            ("sec-fetch-site", "same-origin"),
-            ("sec-fetch-site", "cross-site"),
-        );
+        let own = ("sec-fetch-site", "same-origin");
+        let other = ("sec-fetch-site", "cross-site");
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));
     }
 
@@ -347,7 +345,8 @@ mod tests {
 
     #[test]
     fn token_needs_no_origin() {
-        let (token, cookie) = (("authorization", "Bearer x"), ("cookie", "zooscope=x"));
+        let token = ("authorization", "Bearer x");
+        let cookie = ("cookie", "zooscope=x");
         assert!(accepts("POST", &[HOST, token, CSRF]));
         assert!(!accepts("POST", &[HOST, token]));
         assert!(!accepts("POST", &[HOST, token, CSRF, cookie]));

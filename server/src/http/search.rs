@@ -53,7 +53,8 @@ pub(super) async fn search(
             "too many searches are running; try again in a moment",
         )
     })?;
-    let (cluster, runtime) = (context.visible(), Handle::current());
+    let cluster = context.visible();
+    let runtime = Handle::current();
     // The search continues if the request is dropped. The server waits for it when it stops.
     let search = context.app.tasks.spawn_blocking(move || {
         let _permits = permits;

@@ -65,7 +65,9 @@ pub async fn serve(
             }
             continue;
         };
-        let (tls, router, stop) = (tls.clone(), router.clone(), stop.clone());
+        let tls = tls.clone();
+        let router = router.clone();
+        let stop = stop.clone();
         tasks.spawn(async move {
             let _permit = permit;
             stream.set_nodelay(true).ok();

@@ -81,10 +81,8 @@ pub(super) async fn values(
 ) -> Result<Json<Vec<ZnodeValue>>, Problem> {
     let path = parse_path(&path)?;
     let revision = cluster.revision();
-    let (exists, values) = (
-        revision.record(&path).is_some(),
-        cluster.earlier_values(&path),
-    );
+    let exists = revision.record(&path).is_some();
+    let values = cluster.earlier_values(&path);
     if exists && !revision.visibility().can_see_data(&path) {
         return Err(masked(&path));
     }

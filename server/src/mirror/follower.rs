@@ -224,7 +224,8 @@ impl Follower {
             self.writer.set_status(ClusterStatus::Scanning, None);
         }
 
-        let (started, scanned_at) = (Instant::now(), clock::now());
+        let started = Instant::now();
+        let scanned_at = clock::now();
         let writer = &mut self.writer;
         let before = writer.tree.clone();
         let mut reported_at = started;
@@ -234,7 +235,8 @@ impl Follower {
             scan(&active.reader, failed_scans, &before, |znodes, expected| {
                 if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
                     reported_at = Instant::now();
-                    (writer.info.znodes, writer.info.expected) = (znodes, expected);
+                    writer.info.znodes = znodes;
+                    writer.info.expected = expected;
                     writer.publish();
                 }
             })
@@ -244,7 +246,9 @@ impl Follower {
             self.report_gap(active, &before, &tree, since);
         }
         let znodes = tree.len();
-        (self.has_tree, self.last_warning, self.failed_scans) = (true, None, 0);
+        self.has_tree = true;
+        self.last_warning = None;
+        self.failed_scans = 0;
         self.writer.tree = tree;
         self.writer.info.fallback = active.fallback.map(|cause| Fallback { cause, scanned_at });
         self.writer.info.has_private_znodes = !private_parents.is_empty();
@@ -265,14 +269,16 @@ impl Follower {
     /// Records in the journal what an interruption has hidden, and whether the ensemble went back in the meantime.
     fn report_gap(&mut self, active: &ActiveSession, before: &Tree, after: &Tree, since: Instant) {
         let differences = diff(before, after);
-        let (seconds, changed) = (since.elapsed().as_secs_f64(), differences.len());
+        let seconds = since.elapsed().as_secs_f64();
+        let changed = differences.len();
         let mut note = format!(
             "disconnected for {seconds:.1} s; {changed} znodes differ; events in between are missing"
         );
 
         // A read-only server may just be behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
-        let (from, to) = (self.last_zxid, active.first_zxid);
+        let from = self.last_zxid;
+        let to = active.first_zxid;
         // After an election, only the leader reports the new epoch until its first transaction.
         let is_transaction = from.0 as u32 != 0;
         if has_quorum
@@ -300,7 +306,8 @@ impl Follower {
             .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
         {
             self.last_warning = Some(Instant::now());
-            let (cluster, servers) = (&self.cluster.name, &self.cluster.mirror_access.connect);
+            let cluster = &self.cluster.name;
+            let servers = &self.cluster.mirror_access.connect;
             tracing::warn!(cluster, %servers, %error, "{message}");
         }
     }

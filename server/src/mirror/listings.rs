@@ -255,7 +255,8 @@ mod tests {
 
     #[test]
     fn large_directory_waits_for_its_next_listing() {
-        let (mut listings, now) = (Listings::default(), Instant::now());
+        let mut listings = Listings::default();
+        let now = Instant::now();
         let second = Duration::from_secs(1);
         listings.pause(directory(), second, now);
         listings.request(

@@ -61,7 +61,8 @@ impl Poller {
             passes.tick().await;
 
             // A cursor instead of an iterator, so that a long pass keeps no old tree in memory.
-            let (started, root) = (clock::now(), ZnodePath::root());
+            let started = clock::now();
+            let root = ZnodePath::root();
             let mut cursor = Some(root.clone());
             let next = |tree: &Tree| {
                 let path = cursor.take()?;

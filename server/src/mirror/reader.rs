@@ -510,7 +510,8 @@ impl PendingReads {
     }
 
     fn fill(&mut self, mut batch: Batch, tree: &TreeBuilder) -> (Vec<Read>, Vec<ReadPurpose>) {
-        let (mut reads, mut purposes) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut purposes = Vec::new();
         while let Some(slot) = self.znodes.front().copied() {
             let Some(path) = tree.path(slot) else {
                 self.znodes.pop_front();
@@ -588,7 +589,8 @@ impl BatchSizer {
     }
 
     fn learn(&mut self, results: &[ReadResult]) {
-        let (mut bytes, mut znodes) = (0, 0);
+        let mut bytes = 0;
+        let mut znodes = 0;
         for result in results {
             if let ReadResult::Data(data, _) = result {
                 bytes += data.len();

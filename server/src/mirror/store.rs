@@ -78,7 +78,8 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         ..ClusterInfo::default()
     };
     let first = Revision::first(info, now).with_thresholds(thresholds);
-    let (tree, info) = (first.tree.clone(), first.info.clone());
+    let tree = first.tree.clone();
+    let info = first.info.clone();
     let (sender, revisions) = watch::channel(Arc::new(first));
     let state = MirrorState {
         revisions: sender,
@@ -315,7 +316,8 @@ impl Writer {
         if self.packing.is_due(self.tree.len()) {
             self.tree = self.tree.repacked();
         }
-        let (tree, info) = (self.tree.clone(), self.info.clone());
+        let tree = self.tree.clone();
+        let info = self.info.clone();
         let before = self.mirror.current();
         // The first scan replaces no values, and its difference would list every znode.
         if before.info.status != ClusterStatus::Scanning {

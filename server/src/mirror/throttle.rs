@@ -190,7 +190,8 @@ impl Throttle {
 
     /// Applies the configured limits from now on.
     pub(super) fn stop_counting(&mut self) {
-        (self.count_due, self.is_only_client) = (None, false);
+        self.count_due = None;
+        self.is_only_client = false;
     }
 
     /// `requests` is more than 1 if a batch was sent as single reads.
@@ -255,7 +256,8 @@ mod tests {
             span: Duration,
             queue: impl Fn(u32) -> Duration,
         ) -> f64 {
-            let (start, mut read) = (self.now, 0);
+            let start = self.now;
+            let mut read = 0;
             while self.now < start + span {
                 self.now = throttle.due().map_or(self.now, |due| due.max(self.now));
                 if throttle.needs_probe() {
@@ -311,7 +313,8 @@ mod tests {
 
     #[test]
     fn busy_server_is_read_at_the_configured_rate() {
-        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
+        let mut server = SimulatedServer::new();
+        let mut throttle = Throttle::new(LIMITS);
         server.read(&mut throttle, SECOND, busy);
         let rate = server.read(&mut throttle, SECOND * 10, busy);
         assert!((0.9..1.3).contains(&rate), "{rate}");
@@ -319,7 +322,8 @@ mod tests {
 
     #[test]
     fn throttle_follows_changes_of_the_load() {
-        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
+        let mut server = SimulatedServer::new();
+        let mut throttle = Throttle::new(LIMITS);
         server.read(&mut throttle, SECOND, idle);
         server.read(&mut throttle, SECOND / 5, busy);
         let rate = server.read(&mut throttle, SECOND, busy);
@@ -331,7 +335,8 @@ mod tests {
 
     #[test]
     fn rare_slow_answers_do_not_matter() {
-        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
+        let mut server = SimulatedServer::new();
+        let mut throttle = Throttle::new(LIMITS);
         let rate = server.read(&mut throttle, SECOND, garbage_collections);
         assert!(rate > 1.8, "{rate}");
     }
@@ -348,7 +353,8 @@ mod tests {
 
     #[test]
     fn scan_without_other_clients_is_unlimited() {
-        let (start, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
+        let start = Instant::now();
+        let mut throttle = Throttle::new(LIMITS);
         let mut is_unlimited_after = |millis, count| {
             throttle.record_count(start + Duration::from_millis(millis), count);
             throttle.limits().permits() == 1
@@ -372,7 +378,8 @@ mod tests {
 
     #[test]
     fn time_between_counts_doubles_up_to_a_limit() {
-        let (mut now, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
+        let mut now = Instant::now();
+        let mut throttle = Throttle::new(LIMITS);
         for millis in [40, 80, 160, 250, 250] {
             throttle.record_count(now, Some(0));
             now += Duration::from_millis(millis);
@@ -382,7 +389,8 @@ mod tests {
 
     #[test]
     fn limits_apply_at_once_when_other_clients_appear() {
-        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
+        let mut server = SimulatedServer::new();
+        let mut throttle = Throttle::new(LIMITS);
         server.read(&mut throttle, SECOND / 10, idle);
         throttle.is_only_client = true;
         let rate = server.read(&mut throttle, SECOND, idle);
@@ -409,7 +417,8 @@ mod tests {
 
     #[test]
     fn single_changes_are_read_at_once() {
-        let (mut now, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
+        let mut now = Instant::now();
+        let mut throttle = Throttle::new(LIMITS);
         throttle.record_probe(Duration::from_micros(200));
         for _ in 0..100 {
             assert!(throttle.due().is_none_or(|due| due <= now) && !throttle.needs_probe());

@@ -154,7 +154,8 @@ impl<'a> Updater<'a> {
 
     /// Starts to read the znodes or the listings, whichever have waited longer.
     fn next_read(&mut self) -> Option<BoxFuture<'a, Result<Answer, Error>>> {
-        let (reader, now) = (self.reader, Instant::now());
+        let reader = self.reader;
+        let now = Instant::now();
         let dirty_since = reader.dirty.since();
         let listings_since = self.listings.first_due().filter(|at| *at <= now);
         self.reading_since = dirty_since.into_iter().chain(listings_since).min();
@@ -256,7 +257,8 @@ impl<'a> Updater<'a> {
 
     fn put_readable(&mut self, path: ZnodePath, record: Record) -> bool {
         let known = self.writer.tree.get(&path).filter(|znode| znode.readable());
-        let (before, after) = (known.map(|znode| *znode.stat()), record.stat);
+        let before = known.map(|znode| *znode.stat());
+        let after = record.stat;
         let is_recreated = before.is_some_and(|before| before.czxid != after.czxid);
         if is_recreated {
             self.mark_children(&path);

@@ -248,7 +248,8 @@ pub(super) fn contention_map(
         .iter()
         .find(fits)
         .map_or(HOUR_MS, |(width, _)| *width);
-    let (from, to) = (from - from.rem_euclid(width), to + (-to).rem_euclid(width));
+    let from = from - from.rem_euclid(width);
+    let to = to + (-to).rem_euclid(width);
     let count = usize::try_from((to - from) / width).unwrap_or_default();
 
     let mut total = vec![0; count];
@@ -364,7 +365,8 @@ mod tests {
         by: ContentionBy,
         hidden: &str,
     ) -> ContentionMap {
-        let (from, to) = (Timestamp(START), Timestamp(START + hours * HOUR_MS));
+        let from = Timestamp(START);
+        let to = Timestamp(START + hours * HOUR_MS);
         let query = ContentionQuery {
             from,
             to,
@@ -408,7 +410,8 @@ mod tests {
             ..ClusterInfo::default()
         };
         let revision = Revision::first(info.clone(), Timestamp(0)).next(tree, info, Timestamp(1));
-        let (mut blocked, start) = (BlockedTime::default(), Instant::now());
+        let mut blocked = BlockedTime::default();
+        let start = Instant::now();
         for second in 0..3 {
             blocked.sample(&revision, start + Duration::from_secs(second));
         }
@@ -515,7 +518,8 @@ mod tests {
     fn columns_expire_by_the_retention_clock() {
         let (_folder, database) = database();
         let save_at = |at: i64, retention_time: i64| {
-            let (at, retention_time) = (Timestamp(START + at), Timestamp(START + retention_time));
+            let at = Timestamp(START + at);
+            let retention_time = Timestamp(START + retention_time);
             assert!(database.write(|transaction| save(
                 transaction,
                 &[wait("/a", 1, 7)],
@@ -538,7 +542,8 @@ mod tests {
     #[test]
     fn map_of_the_earliest_times_is_empty() {
         let (_folder, database) = database();
-        let (from, to) = (Timestamp(i64::MIN), Timestamp(i64::MIN + 1));
+        let from = Timestamp(i64::MIN);
+        let to = Timestamp(i64::MIN + 1);
         let query = ContentionQuery {
             from,
             to,

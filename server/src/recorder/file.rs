@@ -239,7 +239,8 @@ impl RecordingFile {
         after: &RecordedZnode,
     ) -> rusqlite::Result<()> {
         let details = |znode: &RecordedZnode| {
-            let (stat, lock) = (znode.record.stat, znode.lock.clone());
+            let stat = znode.record.stat;
+            let lock = znode.lock.clone();
             (
                 lock,
                 znode.held_since,
@@ -370,7 +371,8 @@ impl RecordingFile {
 
 /// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
-    let (old, new) = (&before.record, &after.record);
+    let old = &before.record;
+    let new = &after.record;
     let is_same_znode =
         old.stat.creation() == new.stat.creation() && old.stat.owner() == new.stat.owner();
     let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();

@@ -101,7 +101,8 @@ impl Monitor {
     }
 
     fn observe(&self) {
-        let (revision, now) = (self.mirror.current(), ClockReading::now());
+        let revision = self.mirror.current();
+        let now = ClockReading::now();
         let mut sampling = self.sampling.lock();
         if revision.info.status != ClusterStatus::Live {
             return;

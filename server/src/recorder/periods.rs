@@ -140,7 +140,8 @@ impl Periods {
     /// The gap between a file and the one before it. After a jump of the clock, other files may cover a part of that time.
     fn gap_before(&self, index: usize) -> Option<RecordingGap> {
         let (earlier, later) = self.files.split_at(index);
-        let (before, after) = (earlier.last()?, later.first()?);
+        let before = earlier.last()?;
+        let after = later.first()?;
         if before.until == after.since {
             return None;
         }
@@ -245,7 +246,9 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
     })?;
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row("SELECT since, until, cause FROM period", [], |row| {
-        let (since, until, cause) = (time(row, 0)?, time(row, 1)?, row.get(2)?);
+        let since = time(row, 0)?;
+        let until = time(row, 1)?;
+        let cause = row.get(2)?;
         Ok(Some(RecordedFile {
             path: path.to_owned(),
             since,

@@ -73,7 +73,8 @@ pub(super) fn read_lock(
     let file = file.transaction()?;
     let mut moment = read_common(&file, to)?;
     let parent = lock.parent().unwrap_or_else(|| lock.clone());
-    let (parent, path) = (parent.as_str().as_bytes(), lock.as_str().as_bytes());
+    let parent = parent.as_str().as_bytes();
+    let path = lock.as_str().as_bytes();
     let directory = "recipe IS NOT NULL AND directory = (SELECT id FROM value WHERE value = ?1) AND name = ?2 AND since < ?3";
     for record in read_znodes(&file, directory, params![parent, lock.name(), to.0])? {
         moment.znodes.insert(record.path, record.znode);

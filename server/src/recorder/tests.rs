@@ -157,7 +157,8 @@ fn timeline_continues_in_the_next_file() {
     record(&mut next, &both, &second);
     next.commit(Timestamp(4_000)).unwrap();
 
-    let (lock, range) = (path("/l"), (Timestamp(0), Timestamp(9_000)));
+    let lock = path("/l");
+    let range = (Timestamp(0), Timestamp(9_000));
     let mut records = LockRecords::new(lock.clone(), range.0, range.1);
     for (file, until) in files.iter().zip([0, 2_500]) {
         let (contenders, moment) = read_lock(file, &lock, range).unwrap();

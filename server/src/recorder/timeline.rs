@@ -60,7 +60,8 @@ impl LockRecords {
             .values_mut()
             .filter(|contender| contender.until.is_none())
         {
-            (contender.until, contender.is_end_observed) = (Some(until), false);
+            contender.until = Some(until);
+            contender.is_end_observed = false;
         }
         let RecordedMoment {
             declarations,
@@ -96,7 +97,9 @@ impl LockRecords {
                 contender.acquired = acquired;
                 contender.is_observed &= is_observed;
             }
-            (contender.until, contender.end, contender.is_end_observed) = (until, end, true);
+            contender.until = until;
+            contender.end = end;
+            contender.is_end_observed = true;
         }
     }
 
@@ -198,7 +201,8 @@ fn merge_semaphore_znodes(
         .map(|(index, (lease, member))| ((member.session, lease.since), index))
         .collect();
     for (request, member) in requests {
-        let (since, until) = (request.since, request.until.unwrap_or(Timestamp(i64::MAX)));
+        let since = request.since;
+        let until = request.until.unwrap_or(Timestamp(i64::MAX));
         let lease = leases
             .range((member.session, since)..=(member.session, until))
             .next();
@@ -217,7 +221,9 @@ fn durations(
     to: Timestamp,
 ) -> LockDurations {
     let is_in_range = |at: Timestamp| from <= at && at < to;
-    let (mut held, mut waited, mut hand_over) = (Vec::new(), Vec::new(), Vec::new());
+    let mut held = Vec::new();
+    let mut waited = Vec::new();
+    let mut hand_over = Vec::new();
     let records = || contenders.iter().map(|(record, _)| record);
     let mut released: Vec<Timestamp> = records()
         .filter_map(|record| record.acquired.and(record.until))

@@ -152,7 +152,8 @@ impl RecordingThread {
 
     /// Writes the changes since the last recorded revision.
     fn record(&mut self, missed: u64) -> Result<(), Error> {
-        let (newest, at) = (self.newest.clone(), self.seen_until);
+        let newest = self.newest.clone();
+        let at = self.seen_until;
         self.check_rollback();
         let Some(recording) = &mut self.recording else {
             return self.resume();
@@ -293,7 +294,8 @@ impl RecordingThread {
     }
 
     fn write_first_state(&mut self, path: &Path) -> Result<(), Error> {
-        let (revision, since) = (self.newest.clone(), self.seen_until);
+        let revision = self.newest.clone();
+        let since = self.seen_until;
         // Carry over the times from the previous file.
         let mut rows = self
             .recording
@@ -331,7 +333,8 @@ impl RecordingThread {
         self.recording = Some(recording);
         let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
-        let (path, cause) = (path.to_owned(), self.cause.take());
+        let path = path.to_owned();
+        let cause = self.cause.take();
         periods.files.push(RecordedFile {
             path,
             since,
@@ -542,7 +545,8 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
             .into_iter()
             .flatten()
         {
-            (znode.record.data, znode.record.readable) = (Arc::default(), false);
+            znode.record.data = Arc::default();
+            znode.record.readable = false;
         }
     }
     change
@@ -585,7 +589,8 @@ mod tests {
             let note = Some(format!(
                 "release by ann: {outcome}; restart: done; still stuck"
             ));
-            let (kind, at) = (EventKind::Action, Timestamp(0));
+            let kind = EventKind::Action;
+            let at = Timestamp(0);
             let event = Event {
                 seq: 1,
                 at,

@@ -375,7 +375,8 @@ mod tests {
             &[(1, "c:1"), (2, "c:2"), (3, "c:3"), (5, "c:5"), (6, "c:6")],
             &[(1, "c:1"), (3, "c:33"), (4, "c:4"), (5, "c:5"), (6, "c:6")],
         );
-        let (empty, third) = (answer("a:1", &[], &[]), answer("d:1", &[(6, "c:66")], &[]));
+        let empty = answer("a:1", &[], &[]);
+        let third = answer("d:1", &[(6, "c:66")], &[]);
         let results = vec![
             (&empty, first),
             (&empty, watches(&[], &[(5, "c:55")])),

@@ -37,7 +37,8 @@ pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<Sessio
 }
 
 pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> {
-    let (mut zxid, mut is_standalone) = (None, false);
+    let mut zxid = None;
+    let mut is_standalone = false;
     let on_line = |line: &str| {
         zxid = zxid.or_else(|| i64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok());
         is_standalone |= line == "Mode: standalone";
@@ -259,7 +260,10 @@ fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
 /// ambiguous. So only the difference between two dates has a meaning. ZooKeeper 3.4 counts from the start of the machine.
 fn parse_java_date(date: &str) -> Option<i64> {
     let mut words = date.split_ascii_whitespace().skip(1);
-    let (month, day, time, year) = (words.next()?, words.next()?, words.next()?, words.last()?);
+    let month = words.next()?;
+    let day = words.next()?;
+    let time = words.next()?;
+    let year = words.last()?;
     let date =
         NaiveDateTime::parse_from_str(&format!("{month} {day} {time} {year}"), "%b %d %H:%M:%S %Y");
     Some(date.ok()?.and_utc().timestamp_millis())

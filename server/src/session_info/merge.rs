@@ -256,7 +256,8 @@ mod tests {
 
     #[test]
     fn leader_without_the_console_session_lacks_a_clock() {
-        let (mut merger, now) = (SessionMerger::default(), after_seconds(0));
+        let mut merger = SessionMerger::default();
+        let now = after_seconds(0);
         let answers = [
             answer("a:1", &[], &[(3, 503_000)]),
             answer("b:1", &[], &[(1, 10_000)]),

@@ -213,10 +213,12 @@ impl PolledServer {
     ) -> ServerAnswer {
         let mut at = Instant::now();
         let (mut connections, mut dump) = self.query_admin(filter).await.unwrap_or_default();
-        let (mut by, mut problem) = (SourceKind::AdminServer, None);
+        let mut by = SourceKind::AdminServer;
+        let mut problem = None;
         let is_complete = connections.is_some() && dump.is_some();
         if !is_complete && self.uses_four_letter_words {
-            (at, by) = (Instant::now(), SourceKind::FourLetterWords);
+            at = Instant::now();
+            by = SourceKind::FourLetterWords;
             let (cons_answer, dump_answer) = tokio::join!(
                 self.query(four_letter::connections(&self.target.server)),
                 self.query(four_letter::dump(&self.target.server, filter))
@@ -415,7 +417,8 @@ impl PolledServer {
         {
             return None;
         }
-        let (server, url) = (&admin.server, &admin.server.url);
+        let server = &admin.server;
+        let url = &admin.server.url;
         let describe = |error: &QueryError| format!("AdminServer at {url}: {error}.");
         if admin.status != AdminStatus::Available && !admin.is_verified {
             let problem = match self.query(server.client_port()).await {

@@ -144,7 +144,9 @@ pub(super) async fn serve(
 
 impl Connection<'_> {
     async fn run(&mut self, streams: &Streams) -> Result<Infallible, Disconnect> {
-        let (app, principal, cache) = (self.app, self.principal, &streams.views);
+        let app = self.app;
+        let principal = self.principal;
+        let cache = &streams.views;
         let hello = ServerFrame::Hello {
             version: VERSION.to_owned(),
             at: clock::now(),
@@ -277,7 +279,8 @@ impl Connection<'_> {
             let Some(cluster) = self.app.cluster(&cluster) else {
                 continue;
             };
-            let (app, principal) = (self.app, self.principal);
+            let app = self.app;
+            let principal = self.principal;
             // Boxed, because this large future would otherwise take memory in every connection.
             match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await })
                 .await

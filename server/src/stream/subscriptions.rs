@@ -270,7 +270,8 @@ impl ViewCache {
             }
             // Keep the same allocation, because `delta_since` compares pointers first.
             Some(cached) if cached.view.content.value == content => {
-                (cached.revision, cached.created_at) = (id, now);
+                cached.revision = id;
+                cached.created_at = now;
                 return (id, cached.view.clone());
             }
             cached => cached.map(|cached| &cached.view),
@@ -445,7 +446,8 @@ mod tests {
     #[test]
     fn slow_browser_gets_one_larger_delta() {
         let source = CountingSource::new();
-        let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
+        let mut subscriptions = Subscriptions::new(4);
+        let mut replica = Replica::default();
         let (id, subscribe) = replica.subscribe("demo", View::Overview, None);
         send(&mut subscriptions, &subscribe, &source).unwrap();
         deliver(subscriptions.updates(&source), &mut replica);
@@ -516,7 +518,8 @@ mod tests {
     #[test]
     fn view_of_the_past_is_sent_once() {
         let source = CountingSource::new();
-        let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
+        let mut subscriptions = Subscriptions::new(4);
+        let mut replica = Replica::default();
         let at = Timestamp(7_000);
         let (id, subscribe) = replica.subscribe("demo", View::Waits, Some(at));
         send(&mut subscriptions, &subscribe, &source).unwrap();
@@ -563,7 +566,8 @@ mod tests {
         let source = CountingSource::new();
         let mut subscriptions = Subscriptions::new(1);
         let mut subscribe = |id: u32, cluster: &str, view: View| {
-            let (id, cluster) = (SubscriptionId(id), cluster.to_owned());
+            let id = SubscriptionId(id);
+            let cluster = cluster.to_owned();
             let frame = ClientFrame::Subscribe {
                 id,
                 cluster,

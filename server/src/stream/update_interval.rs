@@ -134,7 +134,8 @@ mod tests {
         assert!(interval <= 100 * MS);
         assert_eq!(max_age, 80 * MS);
         let start = Instant::now();
-        let (mut one, mut other) = (UpdateInterval::new(start), UpdateInterval::new(start));
+        let mut one = UpdateInterval::new(start);
+        let mut other = UpdateInterval::new(start);
         one.record_update(start + 3 * MS, 1, MS, 1_000);
         other.record_update(start + 49 * MS, 1, MS, 1_000);
         assert_eq!(one.due(), other.due());

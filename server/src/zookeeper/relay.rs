@@ -275,7 +275,8 @@ impl Upstream {
                 .ok()
                 .filter(|length| (HEADER_BYTES..=self.max_reply_bytes).contains(length));
             let length = length.ok_or(RelayError::InvalidReplyLength(announced))?;
-            let (mut xid, mut zxid) = ([0; 4], [0; 8]);
+            let mut xid = [0; 4];
+            let mut zxid = [0; 8];
             server.read_exact(&mut xid).await?;
             server.read_exact(&mut zxid).await?;
 
@@ -416,7 +417,8 @@ fn is_same_user(peer: SocketAddr, local: SocketAddr) -> bool {
 
 /// Finds the user of the socket with these addresses in the kernel's table (`proc(5)`, `/proc/net/tcp`).
 fn socket_owner(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<u32> {
-    let (local, remote) = (format_for_table(local)?, format_for_table(remote)?);
+    let local = format_for_table(local)?;
+    let remote = format_for_table(remote)?;
     table.lines().skip(1).find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let found = fields.next() == Some(local.as_str()) && fields.next() == Some(remote.as_str());

@@ -17,10 +17,8 @@ pub(super) fn rows() -> Vec<Row> {
         ("lock", contender_path, true),
     ];
     let row = |(what, member_path, ephemeral)| {
-        let (few, many) = (
-            time_per_change(100, member_path, ephemeral),
-            time_per_change(100_000, member_path, ephemeral),
-        );
+        let few = time_per_change(100, member_path, ephemeral);
+        let many = time_per_change(100_000, member_path, ephemeral);
         Row::new(
             format!("one change in a {what} of 100,000, against one of 100"),
             format!("{many:.1} µs"),

@@ -31,7 +31,8 @@ async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
     let seeded = SeededZooKeeper::start(size, 2_048).await?;
     let scanned = scan::measure(&seeded, Budget::Default, TIMEOUT).await;
     let browser = Browser::start().await;
-    let (console, directory) = (&scanned.console, format!("{ROOT}/d0000"));
+    let console = &scanned.console;
+    let directory = format!("{ROOT}/d0000");
     let result =
         browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10))
             .await;
@@ -76,7 +77,8 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
         browser.close().await;
     }
     cold_loads.sort_by(f64::total_cmp);
-    let (cold, longest) = (cold_loads[COLD_LOADS / 2], cold_loads[COLD_LOADS - 1]);
+    let cold = cold_loads[COLD_LOADS / 2];
+    let longest = cold_loads[COLD_LOADS - 1];
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
     let browser = Browser::start().await;
     let connect = zookeeper.connect();

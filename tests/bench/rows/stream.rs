@@ -20,10 +20,8 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
     let changes = (measurement_time().as_millis() / period.as_millis() / 2) as usize;
     let result = latency::measure(&zookeeper.connect(), &console, changes, period).await;
     let row = |percent: f64, margin: Duration| {
-        let (frame, watch) = (
-            result.frame.percentile(percent),
-            result.watch.percentile(percent),
-        );
+        let frame = result.frame.percentile(percent);
+        let watch = result.watch.percentile(percent);
         let name = format!(
             "one change at 100 a second until its frame, p{percent}; reference: a plain watch"
         );

@@ -57,13 +57,12 @@ async fn compare_with_cache(
 ) -> Row {
     let TreeSize { directories, .. } = seeded.size;
     let leaves = seeded.size.leaf_count();
-    let (mut took, mut started) = (Duration::MAX, Duration::MAX);
+    let mut took = Duration::MAX;
+    let mut started = Duration::MAX;
     for _ in 0..SCANS_PER_CACHE {
         let scanned = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await;
-        (took, started) = (
-            took.min(scanned.scan_duration),
-            started.min(scanned.since_start),
-        );
+        took = took.min(scanned.scan_duration);
+        started = started.min(scanned.since_start);
     }
     let ratio = cache.took.as_secs_f64() / took.as_secs_f64();
     let count = leaves + directories + 1;
@@ -170,7 +169,9 @@ pub(super) async fn large_tree(
     let count = format_count(size.leaf_count());
     let mut rows = Vec::new();
     if is_selected("scan") {
-        let (mut took, mut unlimited, mut walked) = (Duration::MAX, Duration::MAX, Duration::MAX);
+        let mut took = Duration::MAX;
+        let mut unlimited = Duration::MAX;
+        let mut walked = Duration::MAX;
         for _ in 0..SCANS {
             walked = walked.min(walk_in_own_process(&seeded)?);
             took = took.min(
@@ -301,7 +302,9 @@ async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
     let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT)
         .await
         .console;
-    let (mut missing, mut frequent, mut complete) = (Duration::MAX, Duration::MAX, true);
+    let mut missing = Duration::MAX;
+    let mut frequent = Duration::MAX;
+    let mut complete = true;
     for _ in 0..SCANS {
         let (took, searched) = time_search(&console, "timeout").await;
         missing = missing.min(took);
@@ -331,7 +334,8 @@ async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
 /// Requests pages until one has a match. Also returns the number of znodes that were searched.
 async fn time_search(console: &Console, query: &str) -> (Duration, u64) {
     let started = Instant::now();
-    let (mut after, mut searched) = (String::new(), 0);
+    let mut after = String::new();
+    let mut searched = 0;
     loop {
         let url = format!("/clusters/{CLUSTER}/search?q={query}{after}");
         let page: SearchPage = console.get_json(&url).await;

@@ -83,7 +83,8 @@ pub async fn measure(
         }
     });
 
-    let (mut frame, mut watch) = (Vec::new(), Vec::new());
+    let mut frame = Vec::new();
+    let mut watch = Vec::new();
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for change in 0..changes {

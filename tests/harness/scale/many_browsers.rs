@@ -71,7 +71,9 @@ pub async fn measure(
         let id = stream.subscribe(view()).await;
         if number % (browsers / SAMPLED_BROWSERS).max(1) == 0 {
             // Spread from the first to the last browser.
-            let (committed, lags, mut stopped) = (committed.clone(), lags.clone(), stopped.clone());
+            let committed = committed.clone();
+            let lags = lags.clone();
+            let mut stopped = stopped.clone();
             tasks.spawn(async move {
                 let mut shown = Holders::new();
                 let mut last = Instant::now();
@@ -120,7 +122,8 @@ pub async fn measure(
         .await
         .expect("a thread");
     let (locks, changes) = changed.expect("the locks change hands");
-    let (ended, took) = (Instant::now(), start.0.elapsed().as_secs_f64());
+    let ended = Instant::now();
+    let took = start.0.elapsed().as_secs_f64();
     let cores = match (start.1, console.cpu_time()) {
         (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
         _ => 0.0,
@@ -131,7 +134,8 @@ pub async fn measure(
     // Read this first: decoding keeps all processors busy for a while.
     let expected = locks.actual_holders().await;
     stop.send_replace(true);
-    let (mut correct, mut last) = (0, ended);
+    let mut correct = 0;
+    let mut last = ended;
     while let Some(browser) = tasks.join_next().await {
         let (shown, updated_at) = browser.expect("a browser");
         correct += usize::from(shown == expected);
@@ -291,7 +295,8 @@ impl ContendedLocks {
         let start = Instant::now();
         let mut ticks = interval(CHANGE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-        let (mut changes, mut lock) = (0, 0);
+        let mut changes = 0;
+        let mut lock = 0;
         let locks_per_tick = (rate as f64 * CHANGE_INTERVAL.as_secs_f64() / 2.0).ceil() as usize;
         while start.elapsed() < span {
             ticks.tick().await;

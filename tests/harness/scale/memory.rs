@@ -18,7 +18,8 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
         tokio::time::sleep(Duration::from_millis(200)).await;
         let current = console.resident_kib()?;
         if current + MIN_DECREASE_KIB < lowest {
-            (lowest, since) = (current, Instant::now());
+            lowest = current;
+            since = Instant::now();
         }
     }
     console.resident_kib().map(|kib| kib * 1_024)

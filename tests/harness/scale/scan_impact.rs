@@ -40,11 +40,13 @@ pub struct Latency {
 pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
     let client = seeded_zookeeper::client(&seeded.zookeeper.connect()).await;
     zookeeper::put(&client, ZNODE, b"").await;
-    let (phase, stop) = (Cell::new(Phase::Idle), CancellationToken::new());
+    let phase = Cell::new(Phase::Idle);
+    let stop = CancellationToken::new();
     let rounds = async {
         // Let the server warm up.
         tokio::time::sleep(span / 4).await;
-        let (mut scans, mut scan_time) = (0, Duration::ZERO);
+        let mut scans = 0;
+        let mut scan_time = Duration::ZERO;
         for round in 1..=ROUNDS {
             phase.set(Phase::WithoutConsole);
             tokio::time::sleep(span / ROUNDS).await;
@@ -97,7 +99,8 @@ async fn measure_requests(
 ) -> Vec<Sample> {
     let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut samples, mut write) = (Vec::new(), false);
+    let mut samples = Vec::new();
+    let mut write = false;
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
         write = !write;
         let before = phase.get();

@@ -122,7 +122,8 @@ impl SeededZooKeeper {
             (skipped..self.size.znodes_per_directory)
                 .map(move |number| TreeSize::leaf(directory, number))
         });
-        let (clients, write) = (&clients, &write);
+        let clients = &clients;
+        let write = &write;
         stream::iter(leaves)
             .chunks(BATCH_SIZE)
             .enumerate()

@@ -62,7 +62,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         }
     });
 
-    let (stop, done) = (CancellationToken::new(), AtomicU64::new(0));
+    let stop = CancellationToken::new();
+    let done = AtomicU64::new(0);
     let writing = join_all(
         writers
             .iter()
@@ -86,7 +87,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         tokio::time::sleep(span - span / 5).await;
         let late = console.resident_kib();
         let transactions = done.load(Ordering::Relaxed);
-        let (took, cpu_time) = (start.0.elapsed().as_secs_f64(), console.cpu_time());
+        let took = start.0.elapsed().as_secs_f64();
+        let cpu_time = console.cpu_time();
         stop.cancel();
         let cores = match (start.1, cpu_time) {
             (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
@@ -141,7 +143,8 @@ pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
         .mkdir(ROOT, &PERSISTENT)
         .await
         .expect("the directory is created");
-    let (stop, done) = (CancellationToken::new(), AtomicU64::new(0));
+    let stop = CancellationToken::new();
+    let done = AtomicU64::new(0);
     let writing = join_all(
         writers
             .iter()
@@ -151,7 +154,8 @@ pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
     let timing = async {
         // Let the server warm up.
         tokio::time::sleep(span / 2).await;
-        let (start, before) = (Instant::now(), done.load(Ordering::Relaxed));
+        let start = Instant::now();
+        let before = done.load(Ordering::Relaxed);
         tokio::time::sleep(span / 2).await;
         let per_second =
             (done.load(Ordering::Relaxed) - before) as f64 / start.elapsed().as_secs_f64();

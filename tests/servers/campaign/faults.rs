@@ -50,7 +50,8 @@ impl Fault {
 
     /// Causes the fault, ends it after a random time, and waits until all servers serve. `own` is the console's server.
     pub(super) async fn happen(self, ensemble: &mut Ensemble, own: usize, random: &mut Random) {
-        let (followers, leader) = (ensemble.followers().await, ensemble.leader().await);
+        let followers = ensemble.followers().await;
+        let leader = ensemble.leader().await;
         let duration = Duration::from_millis(random.pick(DURATION_MS) as u64);
         let last = async |target: String| {
             print_line(&format!(

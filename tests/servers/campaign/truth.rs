@@ -26,7 +26,8 @@ pub(super) fn is_possible(
     holder: Option<&str>,
     period: &RangeInclusive<i64>,
 ) -> bool {
-    let (start, end) = (*period.start(), *period.end());
+    let start = *period.start();
+    let end = *period.end();
     let Some(holder) = holder else {
         return !turns
             .iter()

@@ -38,7 +38,8 @@ pub(crate) fn matching_approval(
         }
     });
     Memo::new(move |_| {
-        let (reason, ticket) = (fields.reason.get(), fields.ticket.get());
+        let reason = fields.reason.get();
+        let ticket = fields.ticket.get();
         let matches = |request: &&ApprovalBody| {
             request.reason == reason.trim()
                 && request.ticket.as_deref().unwrap_or_default() == ticket.trim()

@@ -14,7 +14,9 @@ pub(super) fn is_valid(text: &str, truncated: bool) -> bool {
 /// as they are stored. Stops soon after `max` bytes.
 pub(super) fn indent(text: &str, max: usize) -> String {
     let mut indented = String::new();
-    let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut in_string = false;
+    let mut escaped = false;
     for character in text.chars() {
         if indented.len() > max {
             break;

@@ -84,7 +84,8 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
     let flags = flags | TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
     let mut decompressor = Box::<DecompressorOxide>::default();
     let mut output = vec![0; 64 * 1024];
-    let (mut read, mut written) = (0, 0);
+    let mut read = 0;
+    let mut written = 0;
     let is_complete = loop {
         let (status, consumed, produced) = decompress(
             &mut decompressor,

@@ -187,7 +187,8 @@ impl TimelineState {
     /// Selects a time, and moves the chart if it is outside.
     fn select(self, at: Timestamp) {
         let now = self.now();
-        let (at, range) = (at.min(now), self.range.get_untracked());
+        let at = at.min(now);
+        let range = self.range.get_untracked();
         self.cursor.set(Some(at));
         if !range.contains(at) {
             self.show(TimeRange::around(at, range.span_ms(), now));
@@ -217,14 +218,17 @@ impl TimelineState {
 }
 
 pub(super) fn lock_timeline(path: String) -> AnyView {
-    let (router, clock) = (expect_context::<Router>(), expect_context::<Stream>().clock);
+    let router = expect_context::<Router>();
+    let clock = expect_context::<Stream>().clock;
     let state = TimelineState::new(clock, expect_context::<History>());
     Effect::new(move || match clock.moment.get() {
         Some(moment) => state.select(moment),
         None => state.show_latest(),
     });
     Effect::new(move || {
-        let (cluster, path, range) = (router.cluster(), path.clone(), state.range.get());
+        let cluster = router.cluster();
+        let path = path.clone();
+        let range = state.range.get();
         let load = move || state.load(cluster, path, range);
         scoped_timeout(load, LOAD_DELAY);
     });
@@ -497,7 +501,8 @@ fn handle_wheel(state: TimelineState, event: &web_sys::WheelEvent) {
 }
 
 fn handle_drag(state: TimelineState, event: &web_sys::PointerEvent) {
-    let (range, width) = (state.range.get_untracked(), chart_width(state));
+    let range = state.range.get_untracked();
+    let width = chart_width(state);
     track_drag(event, state.dragged, move |(distance, _)| {
         state.show(range.panned(-distance / width))
     });

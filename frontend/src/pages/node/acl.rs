@@ -134,7 +134,8 @@ impl EntryFields {
 
     /// Fails if a field is empty. Reactive.
     fn entry(self) -> Result<AclEntry, &'static str> {
-        let (name, password) = (self.name.get().trim().to_owned(), self.password.get());
+        let name = self.name.get().trim().to_owned();
+        let password = self.password.get();
         let (scheme, id) = match self.scheme.get() {
             "world" => ("world", "anyone".to_owned()),
             _ if name.is_empty() => return Err("Enter a name."),
@@ -165,7 +166,8 @@ impl EntryFields {
 }
 
 fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
-    let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
+    let reviews = expect_context::<Reviews>();
+    let router = expect_context::<Router>();
     let bulk_jobs = expect_context::<BulkJobs>();
     let OpenedAcl {
         znode,
@@ -216,10 +218,8 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     };
     let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
     let includes_tree = RwSignal::new(false);
-    let (path, scope) = (
-        znode.path.to_string(),
-        scope_choice(znode.path.clone(), includes_tree),
-    );
+    let path = znode.path.to_string();
+    let scope = scope_choice(znode.path.clone(), includes_tree);
     let review = move |acl| {
         let Some(route) = router.route_untracked() else {
             return;

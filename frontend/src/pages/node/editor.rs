@@ -58,8 +58,10 @@ impl Editor {
             original.read().as_ref().is_some_and(is_changed)
         });
         let merge = Memo::new(move |_| {
-            let (original, current) = (original.read(), current.read());
-            let (original, current) = (original.as_ref()?, current.as_ref()?);
+            let original = original.read();
+            let current = current.read();
+            let original = original.as_ref()?;
+            let current = current.as_ref()?;
             let is_changed = original.stat.mzxid != current.stat.mzxid;
             let [original, theirs] = [original, current].map(|node| Draft::new(&node.data.0));
             is_changed
@@ -89,7 +91,8 @@ impl Editor {
                 _ => Err("The data must not exceed 1 MB."),
             }
         });
-        let (author, reviewed) = (RwSignal::new(None), RwSignal::new(None));
+        let author = RwSignal::new(None);
+        let reviewed = RwSignal::new(None);
         let editor = Self {
             router,
             fetched,
@@ -143,7 +146,8 @@ impl Editor {
     /// The audit log knows who changed the previous version.
     fn find_author(self, node: &Node) {
         self.author.set(None);
-        let (path, previous) = (node.path.clone(), (node.stat.czxid, node.stat.version - 1));
+        let path = node.path.clone();
+        let previous = (node.stat.czxid, node.stat.version - 1);
         let Some(route) = self.router.route_untracked() else {
             return;
         };
@@ -170,7 +174,8 @@ impl Editor {
     }
 
     fn review(self, reviews: Reviews) {
-        let (current, result) = (self.current.read_untracked(), self.result.read_untracked());
+        let current = self.current.read_untracked();
+        let result = self.result.read_untracked();
         let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else {
             return;
         };
@@ -236,10 +241,8 @@ pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl I
 }
 
 fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
-    let (cluster, reviews) = (
-        expect_context::<ClusterState>(),
-        expect_context::<Reviews>(),
-    );
+    let cluster = expect_context::<ClusterState>();
+    let reviews = expect_context::<Reviews>();
     let field = NodeRef::<Textarea>::new();
     Effect::new(move || set_focus(field.get()));
     let disabled_reason = Memo::new(move |_| {
@@ -264,7 +267,8 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     };
     let is_text = Memo::new(move |_| editor.draft.read().is_text());
     let changes = move || {
-        let (current, result) = (editor.current.read(), editor.result.read());
+        let current = editor.current.read();
+        let result = editor.result.read();
         Some(data_diff(&current.as_ref()?.data.0, result.as_ref().ok()?))
     };
     view! {

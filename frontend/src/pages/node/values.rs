@@ -128,7 +128,8 @@ fn change(
     is_selected: bool,
 ) -> AnyView {
     let missed = text::missed_versions(before.version, after.version);
-    let (version, modified) = (after.version, after.modified);
+    let version = after.version;
+    let modified = after.modified;
     let opened = RwSignal::new(is_selected);
     let restore = node.map(|node| restore_button(node, before));
     let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
@@ -163,7 +164,9 @@ fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
 /// Writes the value again, as a new version.
 fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
     let seen = expected_node(node);
-    let (path, data, complete) = (node.path.clone(), value.data.clone(), value.complete);
+    let path = node.path.clone();
+    let data = value.data.clone();
+    let complete = value.complete;
     let znode = move || Some(path.clone());
     let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());
     action_button(

@@ -33,9 +33,11 @@ pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
 fn put_form(context: QueueContext) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || context.put_dialog_open.set(false);
-    let (data, base64) = (RwSignal::new(String::new()), RwSignal::new(false));
+    let data = RwSignal::new(String::new());
+    let base64 = RwSignal::new(false);
     let [priority, time, id]: [RwSignal<String>; 3] = Default::default();
-    let (has_priority, has_time) = (context.supports_priorities(), context.supports_delays());
+    let has_priority = context.supports_priorities();
+    let has_time = context.supports_delays();
     let has_id = context
         .queue
         .read()

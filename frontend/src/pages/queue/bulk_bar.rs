@@ -50,10 +50,8 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         })
     };
     // Keep the buttons while the numbers of the queue change.
-    let (is_dead_letter_queue, supports_delays) = (
-        Memo::new(move |_| context.is_dead_letter_queue()),
-        Memo::new(move |_| context.supports_delays()),
-    );
+    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let supports_delays = Memo::new(move |_| context.supports_delays());
     // Clear the selection when the bulk action has started.
     let bulk_jobs = expect_context::<BulkJobs>();
     Effect::new(move |was_reviewing: Option<bool>| {
@@ -116,7 +114,8 @@ fn bulk_button(
     [testid, permission, label]: [&'static str; 3],
     action: BulkAction,
 ) -> impl IntoView {
-    let (bulk_jobs, router) = (expect_context::<BulkJobs>(), expect_context::<Router>());
+    let bulk_jobs = expect_context::<BulkJobs>();
+    let router = expect_context::<Router>();
     let press = move || {
         let Some(route) = router.route_untracked() else {
             return;

@@ -14,11 +14,10 @@ use crate::state::Reviews;
 pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || dialogs.set(None);
-    let (name, data) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
-    let (mode, lifetime) = (
-        RwSignal::new(CreateMode::Persistent),
-        RwSignal::new("1h".to_owned()),
-    );
+    let name = RwSignal::new(String::new());
+    let data = RwSignal::new(String::new());
+    let mode = RwSignal::new(CreateMode::Persistent);
+    let lifetime = RwSignal::new("1h".to_owned());
     let shown_path = parent.clone();
     let request = move || {
         let name = name.read();

@@ -85,7 +85,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         dialogs.set(Some(TreeDialog::Menu(path.get_value())));
     };
     let handle_key = move |event: web_sys::KeyboardEvent| {
-        let (is_expanded, can_expand) = (is_open.get_untracked(), has_children.get_untracked());
+        let is_expanded = is_open.get_untracked();
+        let can_expand = has_children.get_untracked();
         match event.key().as_str() {
             "ArrowDown" => focus_beside(&event, true),
             "ArrowUp" => focus_beside(&event, false),

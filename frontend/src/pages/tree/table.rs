@@ -61,7 +61,8 @@ fn value(child: &Child) -> String {
 /// Has the order and the filter of the tree. Empty if there are no children.
 pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
-    let (limit, sort) = (RwSignal::new(FIRST_ROWS), sort_order());
+    let limit = RwSignal::new(FIRST_ROWS);
+    let sort = sort_order();
     let parent_path = parent.to_string();
     let view = use_view(move || {
         let query = router.query("q").trim().to_owned();

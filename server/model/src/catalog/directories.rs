@@ -35,10 +35,8 @@ impl Directories {
         for path in &touched {
             let new = after.get(path);
             self.update_findings(path, new);
-            let (old, new) = (
-                before.get(path).is_some_and(is_left_over),
-                new.is_some_and(is_left_over),
-            );
+            let old = before.get(path).is_some_and(is_left_over);
+            let new = new.is_some_and(is_left_over);
             if old != new {
                 self.update_left_over(path, new);
             }

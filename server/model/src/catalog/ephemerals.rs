@@ -43,7 +43,8 @@ impl EphemeralIndex {
 
     pub(super) fn update(&mut self, path: &ZnodePath, before: &Tree, after: &Tree) {
         let key = |znode: &Znode| (znode.stat().owner(), znode.stat().ctime);
-        let (old, new) = (before.get(path), after.get(path));
+        let old = before.get(path);
+        let new = after.get(path);
         if old.map(key) == new.map(key) {
             return;
         }

@@ -254,7 +254,9 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
 fn describe_returning(item: &ReturningItem) -> (Severity, String) {
     const ADVICE: &str =
         "Look at its data, and move it to the dead letters if it cannot be processed.";
-    let (name, times, since) = (&item.znode.name, round_down(item.times), item.since);
+    let name = &item.znode.name;
+    let times = round_down(item.times);
+    let since = item.since;
     let Some(data) = &item.data else {
         let sentence = format!(
             "{name} keeps coming back: consumers have taken and returned it at least {times} times since {since:#}. {ADVICE}"

@@ -78,7 +78,8 @@ impl ReturningItems {
         at: Timestamp,
     ) {
         let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
-        let (old_items, new_items) = (before.get(&queue.items), after.get(&queue.items));
+        let old_items = before.get(&queue.items);
+        let new_items = after.get(&queue.items);
         let child = |directory: Option<&'_ Znode>, name: &str| {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
@@ -98,7 +99,8 @@ impl ReturningItems {
         };
         let mut created = Vec::new();
         for name in names(&queue.items) {
-            let (old, new) = (child(old_items, name), child(new_items, name));
+            let old = child(old_items, name);
+            let new = child(new_items, name);
             if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
                 continue;
             }
@@ -234,7 +236,9 @@ impl ReturningItems {
         };
         item.times = item.times.saturating_add(1);
         item.quick_returns = item.quick_returns.saturating_add(u32::from(is_quick));
-        (item.znode, item.away_since, item.last) = (znode.clone(), None, at);
+        item.znode = znode.clone();
+        item.away_since = None;
+        item.last = at;
         if item.data.is_some() {
             item.znodes.push_back(znode);
             if item.znodes.len() > MAX_ZNODES_PER_ITEM {

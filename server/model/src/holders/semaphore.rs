@@ -55,7 +55,8 @@ impl<'a> Semaphore<'a> {
 
     /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
     fn pending(&self) -> Option<&Position> {
-        let (leases, first) = (self.leases.as_ref()?, self.first_queued()?);
+        let leases = self.leases.as_ref()?;
+        let first = self.first_queued()?;
         let newest = leases.members.ordered.get_max()?;
         let newest_stat = leases.znode.child(&newest.name)?.stat();
         if !first.is_known() || !newest_stat.is_known() {

@@ -81,7 +81,8 @@ impl DeclaredRecipe {
             .map(|text| regex("readers", text))
             .transpose()?;
         let group = |name: &str| members.capture_names().flatten().any(|group| group == name);
-        let (is_numbered, has_priority) = (group("sequence"), group("priority"));
+        let is_numbered = group("sequence");
+        let has_priority = group("priority");
         let is_priority_queue = *kind == DeclaredKind::PriorityQueue;
         let is_read_write = *kind == DeclaredKind::ReadWrite;
         let is_semaphore = *kind == DeclaredKind::Semaphore;
@@ -176,8 +177,10 @@ impl DeclaredRecipe {
             mode: self.mode(name),
             name: name.clone(),
         };
-        let (kind, shape) = (self.member_kind(), ItemNameShape::Plain);
-        let (session, is_persistent) = (znode.stat().owner(), znode.is_persistent());
+        let kind = self.member_kind();
+        let shape = ItemNameShape::Plain;
+        let session = znode.stat().owner();
+        let is_persistent = znode.is_persistent();
         Some(ClassifiedChild {
             kind,
             shape,

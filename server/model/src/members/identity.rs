@@ -92,7 +92,10 @@ fn json_client(name: &str, text: &str) -> Option<String> {
 /// colons. Source: Hive 2.3.7, `HiveLockObjectData.toString`.
 fn hive_client(text: &str) -> Option<String> {
     let mut parts = text.splitn(4, ':');
-    let (query, time, mode, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let query = parts.next()?;
+    let time = parts.next()?;
+    let mode = parts.next()?;
+    let rest = parts.next()?;
     time.bytes()
         .all(|byte| byte.is_ascii_digit())
         .then_some(())?;

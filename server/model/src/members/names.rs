@@ -205,7 +205,8 @@ impl NamedZnode<'_> {
             mode,
             name: self.name.clone(),
         };
-        let (session, is_persistent) = (self.session, self.znode.is_persistent());
+        let session = self.session;
+        let is_persistent = self.znode.is_persistent();
         ClassifiedChild {
             kind,
             shape: ItemNameShape::Plain,

@@ -173,7 +173,8 @@ impl<'a> LockMember<'a> {
     }
 
     pub(super) fn delete_steps(&self, state: &ClusterState) -> Result<Vec<Step>, Refusal> {
-        let (path, version) = (self.member.path.clone(), self.member.version);
+        let path = self.member.path.clone();
+        let version = self.member.version;
         let delete = Step::Delete {
             path: path.clone(),
             version,

@@ -20,7 +20,9 @@ pub(super) fn new_item_prefix(
     put: &Put,
     now: Timestamp,
 ) -> Result<String, Refusal> {
-    let (priority, due, id) = (put.priority, put.not_before, put.id.as_deref());
+    let priority = put.priority;
+    let due = put.not_before;
+    let id = put.id.as_deref();
     check_options(queue, priority.is_some(), due.is_some())?;
     if id.is_some() && queue.kind != QueueKind::Id {
         return Err(not_allowed(

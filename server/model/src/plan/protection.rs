@@ -57,7 +57,8 @@ pub(super) fn check_new_child(
         return Ok(Vec::new());
     };
     if owner.subject.is_certain() && owner.hands_off().is_none() {
-        let (kind, path) = (owner.subject.kind(), &owner.path);
+        let kind = owner.subject.kind();
+        let path = &owner.path;
         let advice = if kind == "queue" {
             "use the action `put`"
         } else {

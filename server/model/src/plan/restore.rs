@@ -92,7 +92,8 @@ fn recreate(
     first: &SavedZnode,
     deleted: &[&SavedZnode],
 ) -> Result<Draft, Refusal> {
-    let (mut steps, mut restored) = (Vec::new(), BTreeSet::new());
+    let mut steps = Vec::new();
+    let mut restored = BTreeSet::new();
     let mut subject = first.path.parent().unwrap_or_default();
     let mut warnings: Vec<PlanMessage> = Vec::new();
     for znode in deleted {

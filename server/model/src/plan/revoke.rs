@@ -14,7 +14,8 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let holder = LockMember::holder(state, &target.path)?;
     holder.lock.release.revoke.map_err(not_allowed)?;
     holder.check_certain()?;
-    let (data, stat) = (holder.znode.data(), holder.znode.stat());
+    let data = holder.znode.data();
+    let stat = holder.znode.stat();
     let was_asked = data == Step::REVOKE_MESSAGE.as_bytes();
     if !was_asked && stat.data_length > 0 {
         return Err(not_allowed(

@@ -139,7 +139,8 @@ pub fn deletable_tree<'a>(
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, &target.path)?;
     let too_large = || {
-        let (znodes, kib) = (limit.znodes, limit.bytes / 1024);
+        let znodes = limit.znodes;
+        let kib = limit.bytes / 1024;
         let detail = format!(
             "`{}` has more than {znodes} znodes or {kib} KiB of data",
             target.path
@@ -238,7 +239,8 @@ pub(super) fn recipe_warnings(
     znodes: &[(ZnodePath, &Znode)],
     risk: &str,
 ) -> Vec<PlanMessage> {
-    let (mut hands_off, mut others) = (Vec::new(), Vec::new());
+    let mut hands_off = Vec::new();
+    let mut others = Vec::new();
     for (path, _) in znodes.iter().skip(1) {
         let Some(subject) = LockOrQueue::at(state, path) else {
             continue;

@@ -15,7 +15,8 @@ use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};
 
 pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, Refusal> {
-    let (path, data) = (&action.target.path, action.data.0.as_slice());
+    let path = &action.target.path;
+    let data = action.data.0.as_slice();
     check_size(data)?;
     let znode = current_znode(state, &action.target)?;
     let mut warnings = check_change(state, path)?;

@@ -280,7 +280,8 @@ impl TakenItems {
     };
 
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
-        let (items, claims) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
+        let items = directory.tree.get(items_path)?;
+        let claims = directory.tree.get(taken)?;
         if !claims.readable() {
             return None;
         }
@@ -297,7 +298,8 @@ impl TakenItems {
             let is_known = taken.name() == "taken" || taken == items_path;
             return is_known.then_some(Self::NONE);
         };
-        let (mut orphans, mut since) = (Vec::new(), None::<Timestamp>);
+        let mut orphans = Vec::new();
+        let mut since = None::<Timestamp>;
         let mut sessions = BTreeSet::<SessionId>::new();
         for position in members.ordered.iter().take(Self::MAX_SCANNED) {
             let Some(claim) = claims.child(&position.name).map(Znode::stat) else {

@@ -93,7 +93,8 @@ impl RecordedChanges {
             .into_iter()
             .map(|difference| difference.path)
             .collect();
-        let (old, new) = (&before.history, &after.history);
+        let old = &before.history;
+        let new = &after.history;
         let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
         let locks = locks
             .chain(changed_entries(&old.idle_locks, &new.idle_locks))
@@ -127,10 +128,8 @@ impl RecordedChanges {
 
     fn of_paths(before: &Revision, after: &Revision, paths: BTreeSet<ZnodePath>) -> Self {
         let change = |path: ZnodePath| {
-            let (before, after) = (
-                RecordedZnode::at(before, &path),
-                RecordedZnode::at(after, &path),
-            );
+            let before = RecordedZnode::at(before, &path);
+            let after = RecordedZnode::at(after, &path);
             (before != after).then_some(ZnodeChange {
                 path,
                 before,
@@ -394,10 +393,8 @@ fn find_acquired(
     };
     let joined = changes.iter().filter(|change| {
         let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.creation());
-        let (old, new) = (
-            change.before.as_ref().map(contends),
-            change.after.as_ref().map(contends),
-        );
+        let old = change.before.as_ref().map(contends);
+        let new = change.after.as_ref().map(contends);
         old != new && new.is_some_and(|(lock, _)| lock.is_some())
     });
     let locks: BTreeSet<ZnodePath> = changes

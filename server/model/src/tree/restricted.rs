@@ -86,7 +86,8 @@ fn restrict(
     }
     let mut record = znode.record.clone();
     if rules.is_masked() {
-        (record.data, record.readable) = (Arc::default(), false);
+        record.data = Arc::default();
+        record.readable = false;
     }
     if below.children.len() != znode.child_count() {
         // These would reveal that there are other children.

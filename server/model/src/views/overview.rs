@@ -16,11 +16,9 @@ pub const MAX_OVERVIEW_FINDINGS: usize = 20;
 
 pub fn overview(revision: &Revision) -> Overview {
     const MAX_ROWS: usize = 10;
-    let (catalog, waits, findings) = (
-        &revision.catalog,
-        revision.wait_analysis(),
-        revision.findings(),
-    );
+    let catalog = &revision.catalog;
+    let waits = revision.wait_analysis();
+    let findings = revision.findings();
     let mut contended: Vec<_> = catalog
         .locks
         .iter()

@@ -46,10 +46,8 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
 pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     /// The maximum number of contenders that hold or wait, and of ephemeral znodes.
     const MAX_LISTED: usize = 200;
-    let (sources, ephemerals) = (
-        revision.session_report.sources.clone(),
-        &revision.catalog.ephemerals,
-    );
+    let sources = revision.session_report.sources.clone();
+    let ephemerals = &revision.catalog.ephemerals;
     if ephemerals.count(id) == 0 && !revision.session_report.clients.contains_key(&id) {
         return SessionDetail {
             sources,

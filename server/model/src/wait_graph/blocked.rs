@@ -17,7 +17,8 @@ type Graph = DiGraph<(), (), usize>;
 
 /// The numbers for each lock and for each session of the input.
 pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
-    let (sessions, locks) = (input.sessions.len(), input.locks.len());
+    let sessions = input.sessions.len();
+    let locks = input.locks.len();
     // The nodes are the sessions, the locks, the waiters of the first lock, those of the second lock, and so on.
     let mut first_waiters = Vec::with_capacity(locks);
     let mut nodes = sessions + locks;

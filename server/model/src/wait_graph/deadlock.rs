@@ -344,7 +344,8 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 session_name(input, session),
                 next.unwrap_or_default()
             );
-            let (lock, member) = (lock.path.clone(), holder.path.clone());
+            let lock = lock.path.clone();
+            let member = holder.path.clone();
             Some(Victim {
                 session: id,
                 lock,

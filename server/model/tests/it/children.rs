@@ -21,7 +21,8 @@ fn range(sort: ChildSort, limit: u32) -> ChildRange {
 
 /// The rows of all pages.
 fn paged_names(revision: &Revision, range: &ChildRange) -> Vec<String> {
-    let (mut names, mut after) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut after = None;
     loop {
         let page = views::children_after(revision, range, after.as_deref()).unwrap();
         names.extend(page.rows.into_iter().map(|child| child.name));

@@ -503,7 +503,8 @@ fn trial_warns_of_other_systems() {
         )
         .unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
-        let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
+        let ids = &trial.matches[0];
+        let ours = &trial.matches[1];
         assert_eq!(
             (ids.path.as_str(), ours.path.as_str()),
             ("/kafka/brokers/ids", "/kafka/locks/ids")

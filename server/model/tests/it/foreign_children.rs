@@ -88,10 +88,8 @@ fn lock_with_foreign_first_contender_is_refused() {
 
 #[test]
 fn foreign_child_explains_known_library_behaviour() {
-    let (native, java) = (
-        "/l/x-0000000000000001-0000000005 @1",
-        "/l/x-1-0000000005 @1 = \u{12}4",
-    );
+    let native = "/l/x-0000000000000001-0000000005 @1";
+    let java = "/l/x-1-0000000005 @1 = \u{12}4";
     for (holder, child, severity, text) in [
         (
             native,

@@ -292,7 +292,8 @@ fn priority_and_time_are_written_like_the_recipe() {
         RefusalCode::NotAllowed
     );
     let both = requeue(&kazoo, "/r/kazoo-2.11/queue", 2, |requeue| {
-        (requeue.to, requeue.priority) = (QueueEnd::Head, Some(1));
+        requeue.to = QueueEnd::Head;
+        requeue.priority = Some(1);
     });
     assert_eq!(both, Err(RefusalCode::BadRequest));
 }

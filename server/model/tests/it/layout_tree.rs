@@ -141,7 +141,8 @@ fn describe_members(lock: &Lock) -> String {
             .unwrap_or_default();
         format!("{}>{watched}", short(&waiter.name))
     });
-    let (holders, waiters) = (holders.collect::<Vec<_>>(), waiters.collect::<Vec<_>>());
+    let holders = holders.collect::<Vec<_>>();
+    let waiters = waiters.collect::<Vec<_>>();
     format!("{} | {}", holders.join(" "), waiters.join(" "))
         .trim()
         .to_owned()

@@ -317,11 +317,9 @@ fn solr_election_with_equal_numbers() {
          /overseer_elect/election/2-10.0.0.2:8983_solr-n_0000000001 @2
          /overseer_elect/leader @1",
     );
-    let (first, second, third) = (
-        "1-10.0.0.1:8983_solr-n_0000000000",
-        "2-10.0.0.2:8983_solr-n_0000000001",
-        "3-10.0.0.3:8983_solr-n_0000000001",
-    );
+    let first = "1-10.0.0.1:8983_solr-n_0000000000";
+    let second = "2-10.0.0.2:8983_solr-n_0000000001";
+    let third = "3-10.0.0.3:8983_solr-n_0000000001";
     let members = format!("{first} | {second}>{first} {third}>{second}");
     let lock = election.check_lock(
         "/overseer_elect/election",

@@ -162,7 +162,9 @@ fn changed_znode_is_refused() {
     let mut directory = holder.clone();
     directory.path = first_lock(&revision).path;
     let stat = revision.tree.get(&directory.path).unwrap().stat();
-    (directory.czxid, directory.version, directory.session) = (stat.czxid, stat.version, None);
+    directory.czxid = stat.czxid;
+    directory.version = stat.version;
+    directory.session = None;
     assert_eq!(release(&revision, &directory), Err(RefusalCode::NotAllowed));
 }
 

@@ -157,7 +157,8 @@ fn holder_that_becomes_private_keeps_its_tenure() {
     );
     let after = with_tree(&before, tree.tree.clone());
 
-    let (old, new) = (lock_at(&before, "/my-lock"), lock_at(&after, "/my-lock"));
+    let old = lock_at(&before, "/my-lock");
+    let new = lock_at(&after, "/my-lock");
     assert_eq!(
         (new.held_since, new.holders[0].session),
         (old.held_since, old.holders[0].session)

@@ -208,7 +208,8 @@ pub(crate) fn tree_of(changes: &[Change]) -> Tree {
 
 /// Compares the stored totals of each znode with those of its children.
 pub(crate) fn assert_totals(znode: &Znode) {
-    let (mut descendants, mut bytes) = (0, u64::try_from(znode.stat().data_length).unwrap());
+    let mut descendants = 0;
+    let mut bytes = u64::try_from(znode.stat().data_length).unwrap();
     for (_, child) in znode.children() {
         assert_totals(child);
         descendants += child.descendants() + 1;

@@ -146,7 +146,8 @@ fn change_costs_the_same_in_long_declared_queues() {
             0,
         ))
     };
-    let (few, many) = (slots(100), slots(100_000));
+    let few = slots(100);
+    let many = slots(100_000);
     let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
     assert_eq!(
         (lock.held_by, lock.blocked),

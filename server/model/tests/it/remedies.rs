@@ -54,7 +54,8 @@ pub(crate) fn evict(revision: &Revision, session: i64) -> Result<Plan, Refusal> 
 fn only_listening_holders_are_asked_to_release() {
     let revision = fixture("curator-5.7-mutex-revocable");
     let lock = first_lock(&revision);
-    let (path, holder) = (&lock.path, &lock.holders[0]);
+    let path = &lock.path;
+    let holder = &lock.holders[0];
     let own = holder.session.unwrap().0;
     // No server reported its watches.
     let revoke = remedy(&revision, path, RemedyKind::Revoke);
@@ -586,7 +587,8 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
     zk.ephemeral(&name("rlock", 1), 2);
     zk.ephemeral(&name("lock", 2), 3);
-    let (reader, writer) = (name("rlock", 1), name("lock", 2));
+    let reader = name("rlock", 1);
+    let writer = name("lock", 2);
     let now = zk.revision();
     let healthy = with_same_reports(&now, "/l", &[(&reader, &[3])]);
     assert_eq!(views::remedies(&healthy, &at("/l")).1, []);

@@ -214,7 +214,8 @@ pub(crate) fn framed(data: &[u8]) -> Vec<u8> {
 
 /// Its creation time in milliseconds equals its czxid.
 pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
-    let (ctime, data_length) = (Timestamp(czxid), i32::try_from(data.len()).unwrap());
+    let ctime = Timestamp(czxid);
+    let data_length = i32::try_from(data.len()).unwrap();
     let stat = Stat {
         czxid: Zxid(czxid),
         ctime,

@@ -99,7 +99,8 @@ fn large_directory_is_mostly_shared() {
     after.put(&path(5_000), zooscope_model::Record::default());
     let built = read(&before, &after, 7);
     let shared = (0..5_000).filter(|n| {
-        let (old, new) = (before.get(&path(*n)), built.get(&path(*n)));
+        let old = before.get(&path(*n));
+        let new = built.get(&path(*n));
         old.zip(new)
             .is_some_and(|(old, new)| std::ptr::eq(old, new))
     });

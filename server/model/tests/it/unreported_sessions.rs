@@ -150,7 +150,8 @@ fn owner_of_unreadable_waiter_is_not_a_phantom() {
 #[test]
 fn unreported_member_does_not_prove_a_lock() {
     let mut zk = TestTree::default();
-    let (first, second) = ("/workers/a0000000001", "/workers/b0000000002");
+    let first = "/workers/a0000000001";
+    let second = "/workers/b0000000002";
     zk.ephemeral(first, 1);
     zk.ephemeral(second, 2);
     let is_lock = |zxid| {
@@ -166,7 +167,8 @@ fn unreported_member_does_not_prove_a_lock() {
 #[test]
 fn old_report_does_not_prove_a_disconnect() {
     let (zk, [first, ..]) = contenders();
-    let (now, created) = (zk.revision(), stat(&zk, &first).ctime);
+    let now = zk.revision();
+    let created = stat(&zk, &first).ctime;
     let is_disconnected = |reported_ms: i64, now_ms: i64| {
         let client = ClientInfo {
             connected: Some(false),

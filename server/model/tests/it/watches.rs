@@ -16,7 +16,8 @@ fn waiter_without_watch_never_wakes() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
     let now = zk.revision();
-    let (first, second) = (zk.nth_child("/l", 0), zk.nth_child("/l", 1));
+    let first = zk.nth_child("/l", 0);
+    let second = zk.nth_child("/l", 1);
     let healthy: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
     let silent: Watches<'_> = &[(&first, &[2])];
@@ -78,7 +79,9 @@ fn reader_that_watches_later_writer_is_reported() {
     zk.ephemeral(&name("rlock", 1), 2);
     zk.ephemeral(&name("lock", 2), 3);
     let now = zk.revision();
-    let (writer, reader, later) = (name("lock", 0), name("rlock", 1), name("lock", 2));
+    let writer = name("lock", 0);
+    let reader = name("rlock", 1);
+    let later = name("lock", 2);
     assert_eq!(
         findings(&with_same_reports(
             &now,
@@ -158,7 +161,9 @@ fn predecessor_that_just_left_is_not_a_problem() {
 fn curator_reader_after_released_writer_is_not_a_problem() {
     let mut zk = TestTree::default();
     let name = |kind: &str, number: u32| format!("/l/_c_{}-__{kind}__{number:010}", guid(number));
-    let (writer, next, reader) = (name("WRIT", 0), name("WRIT", 1), name("READ", 2));
+    let writer = name("WRIT", 0);
+    let next = name("WRIT", 1);
+    let reader = name("READ", 2);
     zk.ephemeral(&writer, 1);
     zk.ephemeral(&next, 2);
     zk.ephemeral(&reader, 3);
@@ -230,7 +235,8 @@ fn observers_of_elections_are_not_phantoms() {
     );
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 2], &[3, 4]);
-    let (lease, first) = (zk.nth_child("/s", 0), zk.nth_child("/s-__lock__", 0));
+    let lease = zk.nth_child("/s", 0);
+    let first = zk.nth_child("/s-__lock__", 0);
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
     assert!(
         expect_finding(&now, "phantom_waiter")

@@ -51,7 +51,8 @@ pub(crate) fn restore(
 }
 
 pub(crate) fn saved(path: &str, czxid: Zxid, version: i32) -> SavedZnode {
-    let (path, sha256) = (at(path), String::new());
+    let path = at(path);
+    let sha256 = String::new();
     SavedZnode {
         path,
         czxid,

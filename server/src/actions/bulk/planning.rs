@@ -97,9 +97,11 @@ impl ActionContext {
         let max_items = self.app.config.limits.bulk_items;
         let targets = select_targets(revision, &request.select, max_items, &visibility)?;
         let action = request.action.clone();
-        let (mut items, mut refused) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut refused = Vec::new();
         let (mut subject, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
-        let (mut affected_paths, mut requirements) = (BTreeSet::new(), Requirements::default());
+        let mut affected_paths = BTreeSet::new();
+        let mut requirements = Requirements::default();
         for target in targets {
             let path = target.path.clone();
             let Some(item) = action.for_item(target) else {
@@ -186,7 +188,8 @@ impl ActionContext {
                 Permission::Delete,
             ),
         };
-        let (principal, cluster) = (&self.principal, self.name());
+        let principal = &self.principal;
+        let cluster = self.name();
         let permissions = BTreeSet::from([permission]);
         let znodes = || tree.znodes.iter().map(|(path, _)| path);
         let affected_paths = znodes().cloned().chain(target.path.parent()).collect();
@@ -239,8 +242,8 @@ impl ActionContext {
 
     /// Plans to restore the transactions of an earlier job. Each is planned again right before its execution.
     async fn plan_job_restoration(&self, job: &str) -> Result<BulkJob, Refusal> {
-        let (authorizer, permissions) =
-            (&self.app.authorizer, BTreeSet::from([Permission::Restore]));
+        let authorizer = &self.app.authorizer;
+        let permissions = BTreeSet::from([Permission::Restore]);
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
         let mut transactions = self.app.audit.job_transactions(job).await?;
         transactions.retain(|entry| entry.cluster == self.name());
@@ -289,7 +292,8 @@ impl ActionContext {
             Batching::Subtree => "znodes",
             Batching::Single => "transactions",
         };
-        let (count, refused_count) = (to_u32(items.len()), to_u32(refused.len()));
+        let count = to_u32(items.len());
+        let refused_count = to_u32(refused.len());
         refused.truncate(MAX_REFUSED_LISTED);
         let batches = batching.batch_count(&items);
         let transactions = if batches == 1 {
@@ -497,7 +501,8 @@ impl Batching {
         } else {
             MAX_BATCH_BYTES
         };
-        let (mut total, mut directory) = (0, None);
+        let mut total = 0;
+        let mut directory = None;
         let fitting = items
             .take(self.max_items())
             .take_while(|BulkItem { action, bytes }| {
@@ -639,7 +644,8 @@ mod tests {
 
     #[test]
     fn digest_covers_actions_user_and_cluster() {
-        let (one, other) = (item("/q/a", 1, 10), item("/q/a", 2, 10));
+        let one = item("/q/a", 1, 10);
+        let other = item("/q/a", 2, 10);
         let delete = BulkAction::Delete {};
         let digests = BTreeSet::from([
             plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),

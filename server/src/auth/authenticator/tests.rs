@@ -205,7 +205,8 @@ fn tokens_are_identified_by_hash_not_name() {
         },
     );
     authenticator.reload(&auth).unwrap();
-    let (old, new) = (identify("t0ken"), identify("n3w"));
+    let old = identify("t0ken");
+    let new = identify("n3w");
     assert_eq!((old.role, new.role), (Role::Viewer, Role::Operator));
     assert!(authenticator.is_valid(&old) && authenticator.is_valid(&new));
     auth.tokens.remove(&sha256(b"t0ken"));
@@ -220,7 +221,8 @@ fn tokens_are_identified_by_hash_not_name() {
 #[test]
 fn proxy_principal_expires_and_ends_on_role_change() {
     let mut auth = settings(AuthMode::None);
-    (auth.mode, auth.proxy) = (AuthMode::Proxy, Some(proxy::tests::config()));
+    auth.mode = AuthMode::Proxy;
+    auth.proxy = Some(proxy::tests::config());
     let authenticator = new_authenticator(auth.clone());
     let ann = Principal {
         mode: AuthMode::Proxy,

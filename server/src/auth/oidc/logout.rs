@@ -36,7 +36,8 @@ impl Provider {
         self.check_rate()?;
         let token = Token::from_str(token).map_err(|_| Error::Token("malformed".to_owned()))?;
         let claims = self.verify_token(&token, reject_nonce).await?;
-        let (id, subject) = (check_claims(claims)?, self.subject(claims.subject())?);
+        let id = check_claims(claims)?;
+        let subject = self.subject(claims.subject())?;
         self.mark_used(id)?;
         Ok(subject)
     }
@@ -47,7 +48,8 @@ impl Provider {
             .window_start
             .is_none_or(|start| start.elapsed() >= Duration::from_secs(1))
         {
-            (tokens.window_start, tokens.tokens_in_window) = (Some(Instant::now()), 0);
+            tokens.window_start = Some(Instant::now());
+            tokens.tokens_in_window = 0;
         }
         tokens.tokens_in_window += 1;
         if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND {

@@ -118,7 +118,8 @@ fn chunks(
     format: Format,
 ) -> impl Stream<Item = Result<Vec<u8>, AuditError>> + Send {
     stream::try_unfold(Some((filter, true)), move |state| {
-        let (app, principal) = (app.clone(), principal.clone());
+        let app = app.clone();
+        let principal = principal.clone();
         async move {
             let Some((filter, first)) = state else {
                 return Ok(None);

@@ -98,10 +98,8 @@ mod tests {
     #[test]
     fn only_kdcs_of_the_realm_are_found() {
         let folder = tempfile::tempdir().unwrap();
-        let (main, directory) = (
-            folder.path().join("krb5.conf"),
-            folder.path().join("conf.d"),
-        );
+        let main = folder.path().join("krb5.conf");
+        let directory = folder.path().join("conf.d");
         let realm_with = |kdc: &str| format!("[realms]\nA.TEST = {{\nkdc = {kdc}\n}}\n");
         fs::create_dir(&directory).unwrap();
         fs::write(directory.join("site.conf"), realm_with("included")).unwrap();

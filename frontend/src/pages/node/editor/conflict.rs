@@ -22,17 +22,16 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         if is_deleted.get() {
             return Some((text::DELETED_MEANWHILE.to_owned(), text::COPY_UNSAVED));
         }
-        let (merge, original, current) = (
-            editor.merge.read(),
-            editor.original.read(),
-            editor.current.read(),
-        );
+        let merge = editor.merge.read();
+        let original = editor.original.read();
+        let current = editor.current.read();
         let has_conflict = merge
             .as_ref()?
             .regions
             .iter()
             .any(|region| region.merged().is_none());
-        let (original, current) = (original.as_ref()?.stat, current.as_ref()?.stat);
+        let original = original.as_ref()?.stat;
+        let current = current.as_ref()?.stat;
         let title = if original.czxid == current.czxid {
             text::saved_meanwhile(
                 editor.author.read().as_deref(),
@@ -70,7 +69,8 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
         let mut numbers = [1; 3];
         let row = |(index, region): (usize, &MergeRegion)| {
             if region.is_unchanged() {
-                let (is_first, is_last) = (index == 0, index + 1 == regions.len());
+                let is_first = index == 0;
+                let is_last = index + 1 == regions.len();
                 return unchanged_rows(&region.original.lines, &mut numbers, is_first, is_last);
             }
             let lines =
@@ -91,7 +91,8 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
 
 fn merge_head(editor: Editor) -> impl IntoView {
     let stat = |node: &Option<Node>| node.as_ref().map(|node| node.stat).unwrap_or_default();
-    let (original, current) = (stat(&editor.original.read()), stat(&editor.current.read()));
+    let original = stat(&editor.original.read());
+    let current = stat(&editor.current.read());
     let title = |index: usize| view! { <span class="strong">{VERSIONS[index]}</span> };
     view! {
         <div class="merge-row merge-head soft">
