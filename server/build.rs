@@ -7,6 +7,7 @@ fn main() {
     let site = "../target/site";
     // If this fails, the server has no site, and says so.
     let _ = std::fs::create_dir_all(site);
+
     // Debug builds read the site from disk while they run, so only release builds depend on its files.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     println!(
@@ -19,6 +20,7 @@ fn main() {
         "cargo::rustc-env=BUILD_COMMIT={}",
         commit.as_deref().unwrap_or("unknown")
     );
+
     if let Some(log) =
         git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|log| Path::new(log).exists())
     {

@@ -131,6 +131,7 @@ pub(crate) async fn search(
         .map(|after| format!("&after={}", encode(after.as_str(), true)))
         .unwrap_or_default();
     let query = encode(query, true);
+
     get(&format!(
         "{}/search?q={query}&all_data={all_data}&limit={limit}{after}",
         cluster_url(cluster)
@@ -153,6 +154,7 @@ pub(crate) async fn history_step(
     let path = lock
         .map(|lock| format!("&path={}", encode(lock, true)))
         .unwrap_or_default();
+
     get(&format!(
         "{}/history/step?at={at}&to={direction}{path}",
         cluster_url(cluster)
@@ -462,6 +464,7 @@ async fn request(
     if (200..300).contains(&status) {
         return Ok((status, text));
     }
+
     match serde_json::from_str::<Problem>(&text) {
         Ok(problem) => {
             if problem.code == RefusalCode::NotSignedIn {
@@ -489,10 +492,12 @@ async fn fetch(
     if method != "GET" {
         headers.set(CSRF_HEADER, "1")?;
     }
+
     if let Some(body) = body {
         options.set_body(&JsValue::from_str(body));
         headers.set("content-type", "application/json")?;
     }
+
     options.set_headers(&headers);
     let request = web_sys::Request::new_with_str_and_init(&site_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;

@@ -36,10 +36,12 @@ pub fn start() {
     if let Some(shell) = document().get_element_by_id("shell") {
         shell.remove();
     }
+
     let base_path = document()
         .document_element()
         .and_then(|html| html.get_attribute("data-base-path"));
     BASE_PATH.get_or_init(|| base_path.unwrap_or_default());
+
     // Navigating between the sign-in page and the others reloads the document.
     if is_at(SIGN_IN_PATH) {
         leptos::mount::mount_to_body(pages::sign_in::SignIn);
@@ -64,6 +66,7 @@ fn show_fatal_error(error: &str) {
     let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else {
         return;
     };
+
     banner.set_class_name("page-failed");
     let _ = banner.set_attribute("role", "alert");
     banner.set_text_content(Some(
@@ -82,17 +85,21 @@ fn App() -> impl IntoView {
     provide_context(router);
     provide_context(stream);
     provide_context(theme);
+
     let toasts = Toasts::default();
     provide_context(toasts);
     let history = History::follow(router, clock, toasts);
     provide_context(history);
+
     let bulk_jobs = BulkJobs::new(toasts);
     provide_context(bulk_jobs);
     let user = CurrentUser::follow(stream);
     provide_context(user);
+
     let reviews = Reviews::new(stream, router, toasts, user);
     provide_context(reviews);
     provide_context(Permissions::new(user, router));
+
     let freeze_dialog_state = RwSignal::new(None);
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
@@ -114,6 +121,7 @@ fn App() -> impl IntoView {
         let route = router.route();
         route.map(|route| (route.cluster, route.page.list_page()))
     });
+
     let known_clusters = fetch_clusters_on_failure(stream);
     let unknown_cluster = Memo::new(move |_| {
         let cluster_name = cluster_name.get();
@@ -123,6 +131,7 @@ fn App() -> impl IntoView {
             .as_ref()
             .map(|server| server.clusters.clone());
         let known = known.or_else(|| known_clusters.get())?;
+
         (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
             format!(
                 "There is no cluster “{cluster_name}”. Available clusters: {}.",
@@ -130,6 +139,7 @@ fn App() -> impl IntoView {
             )
         })
     });
+
     let content = move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => error_state("Cluster not found", message),
         (None, Some((_, page))) => page_view(&page),
@@ -143,24 +153,28 @@ fn App() -> impl IntoView {
             ),
         },
     };
+
     let class = move || frame_class(cluster);
     let freeze_view = move || {
         freeze_dialog_state
             .get()
             .map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)))
     };
+
     let review_view = move || {
         reviews
             .open
             .get()
             .map(|review| untrack(|| review_dialog(review)))
     };
+
     let bulk_view = move || {
         bulk_jobs
             .open
             .get()
             .map(|dialog| untrack(|| bulk_dialog(dialog)))
     };
+
     view! {
         <a class="skip" href="#main">"Skip to content"</a>
         <div class=class>
@@ -210,6 +224,7 @@ fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<O
             stream.connect(&cluster);
         }
     });
+
     if router.route_untracked().is_none() {
         spawn_local(async move {
             match api::clusters().await {
@@ -238,6 +253,7 @@ fn fetch_clusters_on_failure(stream: Stream) -> RwSignal<Option<Vec<String>>> {
             });
         }
     });
+
     clusters
 }
 
@@ -265,6 +281,7 @@ fn update_document_title(router: Router) {
         let Some(route) = router.route() else {
             return document().set_title("Zooscope");
         };
+
         let page = match &route.page {
             Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => {
                 path

@@ -67,7 +67,9 @@ pub(crate) fn keep_focus() {
             .active_element()
             .filter(|element| element.tag_name() != "BODY")
     };
+
     let Some(element) = focused() else { return };
+
     queue_microtask(move || {
         if focused().is_none() {
             focus_in_place(element.unchecked_ref());
@@ -108,6 +110,7 @@ pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
             run();
         }
     };
+
     move || {
         if is_scheduled.try_get_value() == Some(false) {
             is_scheduled.set_value(true);

@@ -82,6 +82,7 @@ pub fn format_number(number: u64) -> String {
         }
         text.push(digit);
     }
+
     text
 }
 
@@ -145,12 +146,14 @@ pub fn polyline_points(values: &[u32], width: f64, height: f64) -> String {
     if values.len() < 2 {
         return String::new();
     }
+
     let max = f64::from(values.iter().copied().max().unwrap_or(0).max(1));
     let step = width / (values.len() - 1) as f64;
     let point = |(index, value): (usize, &u32)| {
         let y = height - f64::from(*value) / max * (height - 2.0) - 1.0;
         format!("{:.1},{y:.1}", index as f64 * step)
     };
+
     values
         .iter()
         .enumerate()
@@ -182,6 +185,7 @@ mod tests {
         for (millis, text) in cases {
             assert_eq!(format_duration(millis), text);
         }
+
         assert_eq!(format_duration_seconds(9_999), "9 s");
         assert_eq!(format_duration_seconds(134_000), "2m 14s");
         assert_eq!(

@@ -172,15 +172,18 @@ impl Route {
         let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else {
             return None;
         };
+
         let segment = segments.next().unwrap_or("overview");
         if cluster.is_empty() || segments.next().is_some() {
             return None;
         }
+
         let mut pairs = parse_query(query);
         let mut take = |name: &str| {
             let at = pairs.iter().position(|(key, _)| key == name)?;
             Some(pairs.remove(at).1)
         };
+
         let page = match segment {
             "lock" => Page::Lock(take("path")?),
             "queue" => Page::Queue(take("path")?),
@@ -193,6 +196,7 @@ impl Route {
                 .find(|page| page.segment() == segment)?
                 .clone(),
         };
+
         Some(Self {
             cluster: decode(cluster),
             page,
@@ -207,6 +211,7 @@ impl Route {
             self.page.segment()
         ));
         let names = self.page.parameter();
+
         let rest = self
             .query
             .iter()
@@ -217,6 +222,7 @@ impl Route {
             text.push('=');
             text.push_str(&encode(value, true));
         }
+
         text
     }
 
@@ -243,6 +249,7 @@ impl Route {
             .query
             .iter()
             .filter(|(key, _)| key == MOMENT || key == SPAN);
+
         Self {
             cluster: self.cluster.clone(),
             page,
@@ -330,6 +337,7 @@ pub fn return_url(query: &str) -> String {
         .into_iter()
         .find(|(key, _)| key == "back")
         .map(|(_, back)| back);
+
     let route = back.and_then(|back| {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
         Route::parse(path, query)
@@ -373,6 +381,7 @@ mod tests {
             Page::Events,
             Page::Approvals,
         ];
+
         for page in pages {
             let route = Route::new("prod eu/1", page)
                 .with("q", "path:/a/** type:deleted")
@@ -403,6 +412,7 @@ mod tests {
         ] {
             assert_eq!(Route::parse(path, ""), None, "{path}");
         }
+
         assert_eq!(
             Route::parse("/c/eu", ""),
             Some(Route::new("eu", Page::Overview))
@@ -425,6 +435,7 @@ mod tests {
             };
             Route::of_event("eu", &event).unwrap()
         };
+
         assert_eq!(
             route(EventKind::DataChanged).href(),
             "/c/eu/tree?path=/config&change=7"
@@ -446,6 +457,7 @@ mod tests {
             .with(MOMENT, &moment.to_string())
             .with("q", "billing");
         assert_eq!(locks.moment(), Some(moment));
+
         let tree = locks.link(Page::Tree(None));
         assert_eq!(tree.href(), "/c/eu/tree?at=2026-03-04T05:06:07.089Z");
         assert_eq!((tree.moment(), tree.rewound_to()), (None, Some(moment)));
@@ -468,6 +480,7 @@ mod tests {
         assert_eq!((path, return_url(query)), (SIGN_IN_PATH, lock_url));
         assert_eq!(return_url(""), "/");
         assert_eq!(sign_in_url(None), "/login");
+
         assert_eq!(
             sign_in_url(Some(&format!("/c/eu/locks?q={}", "a".repeat(1_000)))),
             "/login"
@@ -480,12 +493,14 @@ mod tests {
             parse_sign_in_error("?why=no_role&back=/c/eu"),
             Some(SignInError::NoRole)
         );
+
         for error in SignInError::ALL {
             assert_eq!(
                 parse_sign_in_error(&format!("why={}", error.name())),
                 Some(error)
             );
         }
+
         for query in ["", "?back=/c/eu", "?why=", "?why=call+0800", "?why=<b>"] {
             assert_eq!(parse_sign_in_error(query), None, "{query}");
         }
@@ -506,6 +521,7 @@ mod tests {
             let url = return_url(&format!("?back={}", encode(foreign, false)));
             assert!(url == "/" || url.starts_with("/c/"), "{foreign}: {url}");
         }
+
         assert!(
             return_url("back=//c/eu").starts_with("/c/eu/"),
             "slashes at the ends mean nothing"

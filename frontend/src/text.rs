@@ -220,6 +220,7 @@ pub fn search_progress(found: &SearchPage) -> String {
     };
     let part =
         (found.searched < found.total).then(|| format!("{} of ", format_number(found.searched)));
+
     format!(
         "{matches} in {}{}",
         part.unwrap_or_default(),
@@ -337,6 +338,7 @@ pub fn step(step: &Step) -> (&'static str, String) {
             } else {
                 ""
             };
+
             (
                 "Create",
                 format!(
@@ -379,6 +381,7 @@ pub fn permissions(bits: u32) -> String {
         (8, "delete"),
         (16, "administer"),
     ];
+
     let given: Vec<&str> = WORDS
         .iter()
         .filter(|(bit, _)| bits & bit != 0)
@@ -454,6 +457,7 @@ mod tests {
                 .iter()
                 .map(|n| (*n).to_owned())
         };
+
         let text = |count| holds_now(&names(count).collect::<Vec<_>>());
         assert_eq!(text(0), "The lock is free.");
         assert_eq!(text(1), "ann now holds the lock.");

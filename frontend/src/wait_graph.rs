@@ -70,12 +70,14 @@ impl Diagram {
         for edge in &self.edges {
             outgoing.entry(&edge.from).or_default().push(edge);
         }
+
         let position: HashMap<&Node, usize> = self
             .nodes
             .iter()
             .enumerate()
             .map(|(index, key)| (key, index))
             .collect();
+
         for edges in outgoing.values_mut() {
             // Follow the deadlock before other waiters.
             edges.sort_by_key(|edge| {
@@ -87,6 +89,7 @@ impl Diagram {
                 )
             });
         }
+
         outgoing
     }
 
@@ -113,6 +116,7 @@ impl Node {
 fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
     use zooscope_protocol::view::WaitNode;
     use zooscope_protocol::{Timestamp, ZnodePath};
+
     let lock = |name: &str| ZnodePath::parse(&format!("/locks/{name}")).unwrap();
     let mut sessions: Vec<i64> = edges
         .iter()
@@ -120,6 +124,7 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
         .collect();
     sessions.sort_unstable();
     sessions.dedup();
+
     let node = |session: &i64| WaitNode {
         session: SessionId(*session),
         identity: None,
@@ -130,6 +135,7 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
         root: edges.iter().all(|(waiter, ..)| waiter != session),
         deadlocked: false,
     };
+
     let edge = |(waiter, blocker, name): &(i64, i64, &str)| WaitEdge {
         waiter: SessionId(*waiter),
         blocker: SessionId(*blocker),
@@ -138,6 +144,7 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
         held: true,
         any: false,
     };
+
     WaitGraph {
         sessions: sessions.iter().map(node).collect(),
         edges: edges.iter().map(edge).collect(),

@@ -23,6 +23,7 @@ fn search(directory: &Path, found: &mut Vec<String>, files: &mut usize) {
             search(&path, found, files);
             continue;
         }
+
         let text = fs::read_to_string(&path).expect("text file");
         *files += 1;
         let names = FORBIDDEN.iter().filter(|name| text.contains(**name));

@@ -143,6 +143,7 @@ impl ActionContext {
             KeyStatus::New(attempt) => attempt,
             KeyStatus::Finished(result) => return Ok(self.with_final_outcome(*result).await),
         };
+
         let (action, lease) = self.reviewed_action(digest)?;
         let mut result = self
             .execute_unredacted(&action, digest, request, &key)
@@ -159,6 +160,7 @@ impl ActionContext {
             Err(ExecuteError::AwaitsApproval(approval)) => self.redact_plan(&mut approval.plan),
             Ok(_) => {}
         }
+
         let result = result?;
         // A refused plan can be executed again, because nothing was changed.
         if let Some(lease) = lease.filter(|_| result.outcome != Outcome::Refused) {
@@ -173,8 +175,10 @@ impl ActionContext {
         self.record_if_denied(action, self.check_action(action))
             .await?;
         self.refresh_watchers(action).await;
+
         let revision = self.live_revision(action).await?;
         let action = self.resolve_defaults(&revision, action)?;
+
         // Again, because the configuration may have added a path.
         self.record_if_denied(&action, self.check_action(&action))
             .await?;
@@ -198,9 +202,11 @@ impl ActionContext {
             let changed = self.add_pending(plan).await?;
             return Err(ExecuteError::PlanChanged(Box::new(changed.plan)));
         }
+
         if plan.always_needs_confirmation() {
             check_confirmation(&plan.confirm, request)?;
         }
+
         let (permit, approved_by) = self.authorize(&plan, request).await?;
         let audit_id = commit_marker::operation_id(self.name(), &plan.digest, key);
         let mut execution = Execution::new(self, plan, permit, request, &audit_id).await?;
@@ -222,6 +228,7 @@ impl ActionContext {
             .pending_plans
             .lock()
             .insert(key, plan.action.clone());
+
         Ok(PlanBody {
             plan,
             requirements: requirements.into(),
@@ -243,6 +250,7 @@ impl ActionContext {
         if let Some(lease) = actions.pending_plans.lease(key) {
             return Ok((lease.value.clone(), Some(lease)));
         }
+
         // A request for approval lives longer than the plan.
         let action = actions.approvals.requested_action(principal, self.name(), digest).ok_or_else(|| {
             let detail =
@@ -262,6 +270,7 @@ impl ActionContext {
         let principal = &self.principal;
         let cluster = self.name();
         app.authorizer.check_safeguards(principal, plan, cluster)?;
+
         let reason = request.reason.trim();
         let ticket = request.ticket.as_deref().map(str::trim);
         let approval = ApprovalRequest {
@@ -277,6 +286,7 @@ impl ActionContext {
             confirmed: plan.confirm.accepts(&request.confirm),
             approved: lease.is_some(),
         };
+
         let permissions = Permission::for_action(&plan.action);
         let paths = permission::affected_paths(plan);
         let permit =
@@ -298,6 +308,7 @@ impl ActionContext {
                         .await?;
                     app.audit.record_event_outcome(event, None).await;
                 }
+
                 Err(ExecuteError::AwaitsApproval(Box::new(body)))
             }
             Err(refusal) => {
@@ -329,6 +340,7 @@ impl ActionContext {
         if paths.is_empty() {
             return authorizer.check_anywhere(&self.principal, &permissions, self.name());
         }
+
         authorizer.check(&self.principal, &permissions, &paths, self.name())?;
         let visibility = authorizer.visibility(&self.principal, self.name());
         match action {
@@ -369,6 +381,7 @@ impl ActionContext {
         if result.outcome != Outcome::Unknown {
             return result;
         }
+
         let action = self.app.audit.action(&result.audit_id).await.ok().flatten();
         let last = action.and_then(|action| {
             action
@@ -376,7 +389,9 @@ impl ActionContext {
                 .into_iter()
                 .rfind(|entry| entry.outcome.is_some())
         });
+
         let Some(last) = last else { return result };
+
         match last.outcome.as_deref() {
             Some("done") => ExecutionResult {
                 outcome: Outcome::Done,
@@ -387,6 +402,7 @@ impl ActionContext {
                     Refusal::new(RefusalCode::Unreachable, last.detail.unwrap_or_default());
                 self.visible_revision()
                     .redact_text(None, &mut refusal.detail);
+
                 ExecutionResult {
                     outcome: Outcome::Refused,
                     refusal: Some(refusal),
@@ -424,6 +440,7 @@ fn check_live(revision: &Revision) -> Result<(), Refusal> {
             "the console is not up to date with the cluster; wait until its status is live again";
         return Err(Refusal::new(RefusalCode::NotLive, detail));
     }
+
     Ok(())
 }
 
@@ -449,12 +466,14 @@ fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
             "`reason` must have 3 to 500 characters",
         ));
     }
+
     let key = &request.idempotency_key;
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if key.is_empty() || key.len() > 64 || !key.chars().all(is_valid) {
         let detail = "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'";
         return Err(Refusal::new(RefusalCode::BadRequest, detail));
     }
+
     let ticket = request.ticket.as_deref().unwrap_or_default();
     if ticket.chars().count() > 100 || ticket.chars().any(char::is_control) {
         let detail = "`ticket` must be one line of at most 100 characters";

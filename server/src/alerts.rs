@@ -129,6 +129,7 @@ impl Alerts {
             });
             Ok((receiver.clone(), sender))
         };
+
         let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
         Ok(Self {
             receivers,
@@ -154,6 +155,7 @@ impl Alerts {
             let Some(finding) = visibility.redact_finding(alert.finding.clone()) else {
                 continue;
             };
+
             let body = receiver.format.body(
                 &Alert {
                     finding: &finding,
@@ -161,6 +163,7 @@ impl Alerts {
                 },
                 &self.public_url,
             );
+
             if queue.try_send(body).is_err() {
                 self.metrics.alerts_failed.inc();
                 let host = &receiver.host;
@@ -191,6 +194,7 @@ pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> 
         announced: None,
     };
     let body = receiver.format.body(&alert, public_url);
+
     receiver
         .post(&http_client::new()?, &body)
         .await
@@ -214,6 +218,7 @@ async fn deliver(
             &metrics.alerts_failed
         };
         count.inc();
+
         match result {
             Ok(()) => {}
             Err(error) if error.is_temporary() => {
@@ -231,6 +236,7 @@ async fn deliver(
                 "a receiver refused an alert"
             ),
         }
+
         delay = MIN_RETRY_DELAY;
         outbox.pending.pop_front();
         outbox.save().await;
@@ -267,6 +273,7 @@ impl Outbox {
         let saved = std::fs::read(&file)
             .ok()
             .and_then(|json| serde_json::from_slice(&json).ok());
+
         Self {
             file,
             pending: saved.unwrap_or_default(),
@@ -299,6 +306,7 @@ impl Outbox {
         let room = QUEUE_LENGTH.saturating_sub(self.pending.len());
         self.pending
             .extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
+
         let file = self.file.clone();
         let json = serde_json::to_vec(&self.pending).unwrap_or_default();
         if let Ok(Err(error)) =
@@ -342,6 +350,7 @@ impl Receiver {
         if let Some(secret) = &self.signing_secret {
             request = request.header(SIGNATURE_HEADER, signature(secret, body));
         }
+
         let response = request.body(body.to_owned()).send().await;
         let status = response
             .map_err(|error| SendError::Request(error.without_url()))?
@@ -435,6 +444,7 @@ fn slack_text(alert: &Alert<'_>, url: &str) -> String {
             .replace('<', "&lt;")
             .replace('>', "&gt;")
     };
+
     let Finding {
         code,
         severity,
@@ -448,11 +458,13 @@ fn slack_text(alert: &Alert<'_>, url: &str) -> String {
         (None, Severity::Warn) => ":large_orange_circle: *Warning",
         (None, Severity::Info) => ":large_blue_circle: *Info",
     };
+
     let title = escape(&format!(
         "{}, {about} ({})",
         code.replace('_', " "),
         alert.cluster
     ));
+
     format!(
         "{state}: {title}*\n{}\n<{url}|Open in Zooscope>",
         escape(sentence)
@@ -503,6 +515,7 @@ mod tests {
     #[test]
     fn receiver_gets_one_alert_when_severe_enough() {
         use Severity::{Critical, Warn};
+
         let pager = Receiver {
             min_severity: Critical,
             ..receiver()
@@ -538,6 +551,7 @@ mod tests {
                 path,
                 ..receiver()
             };
+
             assert_eq!(
                 receiver.needs(&alert(&finding, None, true)),
                 expected,
@@ -567,6 +581,7 @@ mod tests {
             &Secret::new("Jefe".to_owned()),
             "what do ya want for nothing?",
         );
+
         assert_eq!(
             signature,
             "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"

@@ -177,6 +177,7 @@ impl MirroredCluster {
             // Session details are published only while the cluster is connected.
             return;
         }
+
         let oldest = clock::ago(session_info::POLL_INTERVAL);
         let is_fresh = |revision: &Revision| {
             let report = &revision.session_report;
@@ -186,6 +187,7 @@ impl MirroredCluster {
             };
             report.at >= oldest && watches.is_some_and(|at| at >= oldest)
         };
+
         self.mirror
             .wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh)
             .await;
@@ -277,10 +279,12 @@ impl VisibleCluster {
             let detail = format!("no lock was recorded at `{lock}` in this time");
             Refusal::new(RefusalCode::NoLock, detail)
         };
+
         // Otherwise a refusal because of too many clients would reveal a hidden lock.
         if !self.visibility.can_see(lock) {
             return Err(no_lock());
         }
+
         let records = self
             .cluster
             .recorder
@@ -288,12 +292,14 @@ impl VisibleCluster {
             .await?;
         let path = lock.clone();
         let visibility = self.visibility.clone();
+
         let timeline = tokio::task::spawn_blocking(move || {
             let revision =
                 VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
             revision.lock(&path, 0)?;
             Some(records.timeline(limit, |member| revision.lock_member(&path, member)))
         });
+
         let timeline = timeline.await.map_err(|error| {
             tracing::error!(%error, "cannot build the timeline of a lock");
             Refusal::new(
@@ -301,6 +307,7 @@ impl VisibleCluster {
                 "an internal error; see the server's log",
             )
         })?;
+
         let timeline = timeline.ok_or_else(no_lock)?;
         let long_wait_ms = self.cluster.mirror.current().thresholds.waiting.warn * 1_000;
         Ok(LockTimeline {
@@ -345,8 +352,10 @@ impl VisibleCluster {
         if !self.visibility.can_see_data(path) {
             return Vec::new();
         }
+
         let current = self.revision().record(path).map(|record| record.stat.czxid);
         let mut values = self.cluster.mirror.values().get(path);
+
         // Other znodes may have been at the same path before.
         let czxid = current.or(values.first().map(|value| value.stat.czxid));
         values.retain(|value| Some(value.stat.czxid) == czxid);
@@ -387,6 +396,7 @@ impl VisibleCluster {
         if !self.visibility.can_see(path) {
             return Err(zookeeper::Error::NoNode);
         }
+
         let revision = self.revision();
         let mirrored = revision.node(path);
         let mut node = match self.cluster.mirror.read_node(path).await {
@@ -399,6 +409,7 @@ impl VisibleCluster {
             Err(error) => mirrored.ok_or(error)?,
         };
         revision.redact_node(&mut node, self.role);
+
         Ok(node)
     }
 
@@ -407,6 +418,7 @@ impl VisibleCluster {
         if !self.visibility.can_see_data(path) {
             return Err(zookeeper::Error::NoAuth);
         }
+
         self.cluster
             .mirror
             .reader()
@@ -423,6 +435,7 @@ impl VisibleCluster {
         if !self.visibility.can_see(path) {
             return Err(zookeeper::Error::NoNode);
         }
+
         let reader = self
             .cluster
             .mirror

@@ -134,10 +134,12 @@ impl AuditLog {
         if let Some(snapshot) = snapshots.iter().find(is_too_large) {
             return Err(AuditError::TooLarge(snapshot.path.clone()));
         }
+
         let detail = match snapshots.as_slice() {
             [snapshot] => format!("`{}` was saved", snapshot.path),
             snapshots => format!("{} znodes were saved", snapshots.len()),
         };
+
         let entry = |intent| AuditEntry {
             phase: AuditPhase::Snapshot,
             plan: None,
@@ -219,6 +221,7 @@ impl AuditLog {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NOT NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
                        AND phase = 'outcome' AND outcome <> 'unknown') ORDER BY seq";
+
         // An action that was tried several times has several intents.
         let newest: BTreeMap<_, _> = self
             .query(sql, ())
@@ -295,6 +298,7 @@ impl AuditLog {
         let Some(suppressed) = self.denial_limit.lock().admit(event.at) else {
             return;
         };
+
         let detail = match suppressed {
             0 => reason,
             suppressed => format!("{reason}; {suppressed} earlier denials were not recorded"),
@@ -319,6 +323,7 @@ impl AuditLog {
             self.record_denial(principal, kind, cluster, path, detail.clone())
                 .await;
         }
+
         result
     }
 
@@ -334,6 +339,7 @@ impl AuditLog {
             self.record_outcome(&event, "unknown", Some(detail), None)
                 .await?;
         }
+
         Ok(())
     }
 }
@@ -349,6 +355,7 @@ impl AuditLog {
                 .saturating_add(1)
                 .into(),
         );
+
         let sql = format!("SELECT * FROM log WHERE {condition} ORDER BY seq DESC LIMIT ?");
         let mut items = self.query(&sql, rusqlite::params_from_iter(values)).await?;
         let has_more = items.len() > limit;
@@ -365,11 +372,13 @@ impl AuditLog {
         if lines.is_empty() {
             return Ok(None);
         }
+
         let snapshots = self.snapshots(audit_id).await?;
         let snapshots = snapshots
             .into_iter()
             .map(|snapshot| redact_snapshot(snapshot, &self.config))
             .collect();
+
         Ok(Some(AuditAction {
             audit_id: audit_id.to_owned(),
             lines,
@@ -411,6 +420,7 @@ impl AuditLog {
                     tracing::error!(error = %error_chain(&error), "cannot archive old audit entries");
                 }
             }
+
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(DAY) => {}

@@ -177,6 +177,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     if client.is_direct() && matches!(view, ViewCommand::Findings { .. }) && !flags.watch {
         eprintln!("Queues that do not move are found only with a running console or with --watch.");
     }
+
     tokio::select! {
         result = show(&client, &view, flags, is_past) => result,
         () = zooscope::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
@@ -225,6 +226,7 @@ async fn show(
                 is_watching = true;
             }
         }
+
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
 }
@@ -248,6 +250,7 @@ async fn read(
 
 fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result<bool, Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
+
     let bytes = match content {
         Content::Json(body) => source.json_line(body).into_bytes(),
         Content::Bytes(bytes) if flags.watch => {

@@ -161,6 +161,7 @@ impl Config {
         if let Some(path) = sources.file.as_ref().filter(|_| sources.file_has_passwords) {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
+
         let hash = sha256_hex((sources.text + &file.auth.users_text()?).as_bytes());
         Ok(Self {
             hash,
@@ -177,10 +178,12 @@ impl Config {
             thresholds,
             ..
         } = Sources::read(flags)?.parse()?;
+
         let history = History {
             keep_days: 0,
             ..History::default()
         };
+
         Self::merge(
             flags,
             File {
@@ -209,6 +212,7 @@ impl Config {
                 .collect();
             cluster::parse_clusters("--zookeeper", tables, read_only)?
         };
+
         file.limits.check()?;
         file.history.check()?;
         let auth = file.auth.parse(listen.default_auth_mode())?;
@@ -218,6 +222,7 @@ impl Config {
             .as_ref()
             .map(Certificate::read)
             .transpose()?;
+
         let policy = policy::parse_policy(file.policy, file.mask, auth.mode)?;
         policy::check_clusters(&policy, &clusters)?;
         Ok(Self {
@@ -264,6 +269,7 @@ impl Config {
                 .trim_end_matches("/oidc/callback")
                 .to_owned();
         }
+
         let listen = &self.listen;
         let scheme = if listen.uses_https() { "https" } else { "http" };
         let origin = match listen.allowed_hosts.first() {
@@ -316,6 +322,7 @@ mod tests {
         let toml = "listen = '127.0.0.1:1'\n[[cluster]]\nname = 'a'\nzookeeper = 'h:1'";
         let mut overrides = flags(&["b=h:2/x", "h:3"]);
         overrides.listen = Some("[::1]:2".into());
+
         let config = merge(&overrides, toml).unwrap();
         let names: Vec<_> = config
             .clusters
@@ -324,6 +331,7 @@ mod tests {
             .collect();
         assert_eq!(names, ["b", "default"]);
         assert_eq!(config.listen.address.to_string(), "[::1]:2");
+
         assert_eq!(
             merge(&Flags::default(), toml).unwrap().clusters[0].name,
             "a"
@@ -336,11 +344,13 @@ mod tests {
             let error = merge(&flags(zookeeper), toml).expect_err(toml);
             assert!(error.contains(expected), "{zookeeper:?} {toml}: {error}");
         };
+
         assert_error(&["a=h:0"], "", "--zookeeper");
         assert_error(&["a b=h:1"], "", "--zookeeper");
         assert_error(&["h:1", "h:2"], "", "default");
         assert_error(&["a=h:1", "a=h:2"], "", "`a`");
         assert_error(&["tcp+tls://h:1"], "", "--zookeeper.tls");
+
         for (toml, expected) in [
             ("listen = 'nowhere'", "listen"),
             ("listen = '0.0.0.0:9180'\nauth.mode = 'none'", "listen"),
@@ -370,6 +380,7 @@ mod tests {
         ] {
             assert_error(&[], toml, expected);
         }
+
         for (toml, expected) in [
             ("name = 'a'\nzookeeper = ''", "cluster"),
             ("zookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),
@@ -410,9 +421,11 @@ mod tests {
                     "[[cluster]]\nname = 'prod'\nzookeeper = 'h:1'\n[[{table}]]\ncluster = '{pattern}'\npath = '/a'\n{rest}"
                 )
             };
+
             for (zookeeper, pattern) in [(&[][..], "prod"), (&[], "pr*"), (&["prod=g:1"], "prod")] {
                 merge(&flags(zookeeper), &toml(pattern)).expect(pattern);
             }
+
             for (zookeeper, pattern) in [
                 (&[][..], "prd"),
                 (&[], "test*"),
@@ -435,6 +448,7 @@ mod tests {
                 .unwrap()
                 .public_url("127.0.0.1:9180".parse().unwrap())
         };
+
         assert_eq!(
             url("public_url = 'https://a.example:8443/zk/'"),
             "https://a.example:8443/zk"
@@ -444,6 +458,7 @@ mod tests {
             url("allowed_hosts = ['zk.example']"),
             "http://zk.example:9180"
         );
+
         let proxy = "allowed_hosts = ['zk.example']\ntrusted_proxies = ['10.0.0.1/32']\n[auth]\nmode = 'static'\n\
                      [[auth.user]]\nname = 'ann'\nrole = 'admin'\npassword = ";
         let password = crate::auth::password::Phc::hash("correct horse").unwrap();
@@ -463,6 +478,7 @@ mod tests {
                 .collect();
             (urls, cluster.four_letter_words)
         };
+
         let default = admin("[[cluster]]\nzookeeper = '[::1]:2181,zk2:2182'");
         let urls = [
             "http://[::1]:8080/commands".to_owned(),
@@ -482,10 +498,12 @@ mod tests {
                 file.display()
             )
         };
+
         for table in ["auth", "actor"] {
             for local in ["localhost:1", "127.0.0.1:1,[::1]:2", "127.9.9.9:1/app"] {
                 merge(&Flags::default(), &toml(local, table)).expect(local);
             }
+
             // `localhost.example.com` and `tcp://h` are remote servers.
             for remote in [
                 "h:1",
@@ -502,6 +520,7 @@ mod tests {
                 assert!(!error.contains("canary"), "{error}");
             }
         }
+
         let read_only = Flags {
             read_only: true,
             ..Flags::default()
@@ -511,6 +530,7 @@ mod tests {
             config.clusters[0].action_access.credentials, None,
             "the password is not even loaded"
         );
+
         assert!(
             !format!(
                 "{:?}",
@@ -528,11 +548,13 @@ mod tests {
             .lines()
             .skip(1)
             .take_while(|line| line.starts_with('#'));
+
         // A key is one word before its `=`; a sentence is not.
         let is_key = |line: &&str| {
             line.split_once(" = ")
                 .is_some_and(|(key, _)| !key.contains(' '))
         };
+
         let keys = lines
             .filter_map(|line| line.strip_prefix("# "))
             .filter(is_key);

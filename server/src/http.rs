@@ -297,6 +297,7 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
             StatusCode::SERVICE_UNAVAILABLE,
             REQUEST_TIMEOUT,
         ));
+
     let metrics = Router::new()
         .route("/metrics", get(metrics::metrics))
         .layer(require_principal());
@@ -317,6 +318,7 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .layer(CatchPanicLayer::custom(handle_panic))
         .layer(from_fn_with_state(app.clone(), middleware::add_headers))
         .with_state(app);
+
     if base_path.is_empty() {
         router
     } else {

@@ -63,6 +63,7 @@ impl<K: Clone + Eq + Hash, V: Clone> LeaseStore<K, V> {
             .get_mut(&key)
             .filter(|entry| !entry.is_leased)?;
         entry.is_leased = true;
+
         let id = entry.id;
         let value = entry.value.clone();
         values.change_count += 1;
@@ -116,6 +117,7 @@ impl<K: Clone + Eq + Hash, V> Values<K, V> {
             let oldest = oldest.clone();
             self.entries.remove(&oldest);
         }
+
         self.change_count += 1;
         let entry = Entry {
             value,
@@ -152,6 +154,7 @@ impl<K: Eq + Hash, V: Clone> Lease<'_, K, V> {
         {
             values.entries.remove(&self.key);
         }
+
         self.value.clone()
     }
 }
@@ -187,6 +190,7 @@ mod tests {
             store.lease("a").is_none() && store.lock().iter().next().is_none(),
             "it is in use"
         );
+
         drop(lease);
         assert_eq!(store.lease("a").unwrap().consume(), 1);
         assert!(store.lease("a").is_none());
@@ -200,6 +204,7 @@ mod tests {
         store.clear();
         drop(lease);
         assert!(store.lease("a").is_none());
+
         store.lock().insert("a", 1);
         let lease = store.lease("a").unwrap();
         store.lock().insert("a", 2);

@@ -102,6 +102,7 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
         period: Duration::from_secs(60),
         rule: "limits".to_owned(),
     };
+
     Ok(Authorizer::new(
         config.policy.clone(),
         config.read_only,
@@ -119,18 +120,21 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         Some(address) => Some(bind("ops_listen", address).await?.0),
         None => None,
     };
+
     let certificate = config
         .listen
         .certificate
         .as_ref()
         .map(config::Certificate::read)
         .transpose()?;
+
     let (app, actions) = start(config, address).await?;
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
     tasks.spawn(reload::reload_on_sighup(app.clone(), actions.clone()));
     tokio::spawn(stop_on_signal(app.clone()));
+
     if let Some(listener) = ops_listener {
         tasks.spawn(serve(
             listener,
@@ -140,6 +144,7 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
             stop.clone(),
         ));
     }
+
     ready(&app, address);
     let tls = certificate.map(TlsAcceptor::from);
     let serving = serve(
@@ -153,6 +158,7 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
+
     tasks.close();
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
         .await
@@ -160,6 +166,7 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
     {
         tracing::warn!("some tasks did not stop in time");
     }
+
     Ok(())
 }
 
@@ -214,6 +221,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         config.listen.base_path.clone(),
         &config.data_dir,
     );
+
     let trusted = config.listen.trusted_proxies.clone();
     let authenticator = Arc::new(Authenticator::new(
         config.auth.clone(),
@@ -221,6 +229,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         trusted,
         &config.data_dir,
     )?);
+
     let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
     let alerts = Alerts::start(
@@ -235,10 +244,12 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let alerts = Arc::new(alerts.map_err(Error::Alerts)?);
     let mut clusters = Vec::new();
     let mut mirrors = HashMap::new();
+
     for cluster in &config.clusters {
         let (writer, mirror) = mirror::create(cluster, &config.limits, config.thresholds);
         recipes.add_mirror(mirror.clone());
         mirrors.insert(cluster.name.clone(), mirror.clone());
+
         let demand = Demand::default();
         let recorder = Recorder::start(&config, &mirror, &demand, &retention, &tasks, &stop);
         let (poller, session_reports) =
@@ -251,6 +262,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
             session_reports,
             stop.clone(),
         ));
+
         let monitor = Monitor::open(
             &config,
             &cluster.name,
@@ -261,6 +273,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         )?;
         let monitor = Arc::new(monitor);
         tasks.spawn(monitor.clone().run(stop.clone()));
+
         clusters.push(MirroredCluster::new(
             cluster.clone(),
             mirror,
@@ -269,6 +282,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
             monitor,
         ));
     }
+
     let app = Arc::new(AppState {
         config,
         clusters,
@@ -284,6 +298,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         stop: stop.clone(),
     });
     actions::resolve_open_actions(&app).await?;
+
     tasks.spawn(
         app.audit
             .clone()

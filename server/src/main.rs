@@ -127,6 +127,7 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     telemetry::start(matches!(cli.command, Some(Command::Client(_))));
     protect_memory();
+
     match run(cli.command.unwrap_or(Command::Serve(cli.serve))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { exit_code, message }) => {
@@ -163,6 +164,7 @@ fn run(command: Command) -> Result<(), Failure> {
         }
         Command::Audit(AuditCommand::Verify(flags)) => verify_audit(flags)?,
     }
+
     Ok(())
 }
 
@@ -174,6 +176,7 @@ fn protect_memory() {
     {
         tracing::warn!(%error, "other processes of this user can read the console's memory");
     }
+
     if let Err(error) = setrlimit(
         Resource::Core,
         Rlimit {
@@ -188,18 +191,21 @@ fn protect_memory() {
 fn print_summary(config: &Config) {
     println!("listen on {}", config.listen.url(config.listen.address));
     println!("{}", describe_auth_mode(config));
+
     for cluster in &config.clusters {
         println!(
             "cluster `{}` at {}",
             cluster.name, cluster.mirror_access.connect
         );
     }
+
     if config.read_only {
         println!("actions are disabled");
     }
     for receiver in &config.alerts {
         println!("alerts to {}", receiver.host);
     }
+
     for recipe in config.recipes.iter() {
         println!("recipe `declared.{}` at {}", recipe.name, recipe.path);
     }
@@ -272,6 +278,7 @@ fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
         println!("the file audit.head is missing, so entries may be missing at the end");
     }
     println!("to detect missing entries next time, add: --expect {seq}:{hash}");
+
     Ok(())
 }
 
@@ -289,6 +296,7 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
             }
         }
     }
+
     anyhow::ensure!(
         failed == 0,
         "{failed} of {} receivers did not accept the alert",
@@ -339,12 +347,14 @@ fn announce(app: &App, address: SocketAddr) {
     if app.config.auth.mode != AuthMode::Key {
         return;
     }
+
     // A container does not know the address at which it is published.
     let url = if address.ip().is_unspecified() {
         listen.url(format!("localhost:{}", address.port()))
     } else {
         listen.url(address)
     };
+
     let mut keys = app.authenticator.one_time_keys();
     keys.mark_changed();
     tokio::spawn(async move {
@@ -379,6 +389,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         ClientLog::to_file(&log_path)
     };
     let client_log = client_log.context("cannot open the log of the clients")?;
+
     let options = zookeeper::Options {
         home: flags.zookeeper_home,
         ..zookeeper::Options::default()
@@ -395,6 +406,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     if let Some(missing) = workload.missing_kazoo() {
         eprintln!("{missing}");
     }
+
     let flags = config::Flags {
         zookeeper: vec![format!("demo={}", zookeeper.connect())],
         listen: flags.listen,
@@ -407,6 +419,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
         println!("  The clients' log is {}\n", log_path.display());
     };
+
     let result = async { Ok(serve(Config::load(&flags)?, ready).await?) }.await;
     workload.stop().await;
     zookeeper.stop().await;

@@ -34,6 +34,7 @@ impl<K: Clone + Eq + Hash> Quota<K> {
             }
             open.insert(key.clone(), count + 1);
         }
+
         Some(Permit {
             quota: self.clone(),
             key,

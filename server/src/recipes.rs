@@ -82,6 +82,7 @@ impl Recipes {
             }
             !is_configured
         });
+
         let active = saved
             .iter()
             .try_fold(Declarations::clone(&configured), |all, recipe| {
@@ -94,6 +95,7 @@ impl Recipes {
                     .and_then(|declared| all.with(declared))
                     .map_err(invalid)
             })?;
+
         Ok(Self {
             configured,
             path,
@@ -140,6 +142,7 @@ impl Recipes {
         if self.configured.iter().any(|recipe| recipe.name == name) {
             return Err(ChangeError::Configured);
         }
+
         let mut active = self.active.lock();
         let mut saved = self.saved(&active);
         let index = saved
@@ -147,6 +150,7 @@ impl Recipes {
             .position(|recipe| recipe.name == name)
             .ok_or(ChangeError::Unknown)?;
         saved.splice(index..=index, replacement);
+
         let changed = saved
             .iter()
             .try_fold(Declarations::clone(&self.configured), |all, recipe| {
@@ -229,21 +233,25 @@ mod tests {
             recipes.remove("nobody"),
             Err(ChangeError::Unknown)
         ));
+
         let reopened = Recipes::open(folder.path(), configured()).unwrap();
         assert_eq!(
             reopened.active(),
             [recipe("ours"), recipe("a"), recipe("b")]
         );
+
         let elsewhere = |name: &str| Declaration {
             path: "/elsewhere/*".to_owned(),
             ..recipe(name)
         };
+
         reopened.replace("a", elsewhere("a")).unwrap();
         assert_eq!(
             reopened.active(),
             [recipe("ours"), elsewhere("a"), recipe("b")],
             "in its place"
         );
+
         reopened.replace("a", elsewhere("c")).unwrap();
         assert_eq!(reopened.saved_names(), ["c", "b"], "under another name");
         for (name, new_name, expected) in [
@@ -260,6 +268,7 @@ mod tests {
             };
             assert_eq!(error, expected, "{name} with {new_name}");
         }
+
         reopened.remove("c").unwrap();
         assert_eq!(reopened.saved_names(), ["b"]);
         assert_eq!(
@@ -268,6 +277,7 @@ mod tests {
                 .saved_names(),
             ["b"]
         );
+
         assert_eq!(
             std::fs::read_dir(folder.path()).unwrap().count(),
             1,
@@ -286,6 +296,7 @@ mod tests {
                 .saved_names(),
             ["a"]
         );
+
         std::fs::write(
             &path,
             to_toml(vec![Declaration {
@@ -298,6 +309,7 @@ mod tests {
         assert!(
             matches!(Recipes::open(folder.path(), configured()), Err(Error::Recipe { name, .. }) if name == "a")
         );
+
         std::fs::write(&path, "recipe = 7").unwrap();
         assert!(matches!(
             Recipes::open(folder.path(), configured()),

@@ -88,6 +88,7 @@ impl Recorder {
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             cache: Mutex::default(),
         });
+
         if config.history.keep_days > 0 {
             let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
             let masks = config.audit.masks.clone();
@@ -102,6 +103,7 @@ impl Recorder {
             let stop = stop.clone();
             tasks.spawn_blocking(move || writer.run(&stop));
         }
+
         recorder
     }
 
@@ -137,10 +139,12 @@ impl Recorder {
         newest: &Revision,
     ) -> Result<Option<Arc<Revision>>, Refusal> {
         const MAX_CACHED: usize = 4;
+
         let file = self.file_at(at).await?;
         if let Some(cached) = self.cache.lock().iter().find(|revision| revision.at == at) {
             return Ok(Some(cached.clone()));
         }
+
         let gap = self.gap_at(at);
         // Don't cache a moment that a later file may still cover.
         let is_final = gap
@@ -161,6 +165,7 @@ impl Recorder {
             rollback: newest.info.rollback.filter(|rollback| rollback.at <= at),
             ..newest.info.clone()
         };
+
         let thresholds = *newest.thresholds;
         let revision = self.read(move |periods| {
             let moment = unless_damaged(periods, &file, reader::read_moment(&file.path, at))?;
@@ -168,9 +173,11 @@ impl Recorder {
                 Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))
             }))
         });
+
         let Some(revision) = revision.await? else {
             return Ok(None);
         };
+
         if is_final {
             let mut cache = self.cache.lock();
             cache.truncate(MAX_CACHED - 1);
@@ -195,6 +202,7 @@ impl Recorder {
                 files.reverse();
             }
         }
+
         self.read(move |periods| {
             for file in &files {
                 let change =
@@ -204,6 +212,7 @@ impl Recorder {
                     return Ok(change);
                 }
             }
+
             // Otherwise the state before the first change could not be reached.
             Ok(files
                 .last()
@@ -221,9 +230,11 @@ impl Recorder {
         to: Timestamp,
     ) -> Result<LockRecords, Refusal> {
         const MAX_CONTENDERS: usize = 100_000;
+
         // Right after the start there is no file yet.
         self.wait_until_written(Timestamp::default()).await;
         let files = self.periods.lock().readable_files(clock::now());
+
         let records = self.read(move |periods| {
             let mut records = LockRecords::new(lock.clone(), from, to);
             let mut until = from;
@@ -231,22 +242,27 @@ impl Recorder {
                 if file.since >= to && !records.has_open() {
                     break;
                 }
+
                 let read = reader::read_lock(&file.path, &lock, (from, to));
                 let Some((contenders, moment)) = unless_damaged(periods, file, read)? else {
                     continue;
                 };
+
                 records.add(contenders, moment, until);
                 if records.contender_count() > MAX_CONTENDERS {
                     return Ok(None);
                 }
                 until = file.until;
             }
+
             Ok(Some(records))
         });
+
         let too_many = "too many clients in this time range; choose a shorter one";
         let mut records = records
             .await?
             .ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))?;
+
         // Reading may have found a damaged file.
         records.gaps = self.gaps(from, to);
         Ok(records)
@@ -256,10 +272,12 @@ impl Recorder {
     async fn wait_until_written(&self, at: Timestamp) -> bool {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
+
         let is_written = || {
             let periods = self.periods.lock();
             periods.open_gap.is_some() || periods.files.last().is_some_and(|file| file.until >= at)
         };
+
         for _ in 0..MAX_POLLS {
             if self.limits.keep_days == 0 || is_written() {
                 return true;
@@ -283,6 +301,7 @@ impl Recorder {
                 "this moment is not recorded yet; try again",
             ));
         }
+
         let periods = self.periods.lock();
         periods.file_at(at).cloned().ok_or_else(|| {
             let detail = match periods.files.iter().map(|file| file.since).min() {
@@ -329,18 +348,21 @@ impl Recorder {
             let detail = "the recording of this time cannot be read; see the server's log";
             Refusal::new(RefusalCode::Internal, detail)
         };
+
         let permit = self
             .readers
             .clone()
             .acquire_owned()
             .await
             .map_err(|error| failed(&error))?;
+
         let periods = self.periods.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
             let _permit = permit;
             query(&periods)
         });
+
         result
             .await
             .map_err(|error| failed(&error))?
@@ -357,10 +379,12 @@ fn unless_damaged<T>(
     let Err(error) = &read else {
         return read.map(Some);
     };
+
     let mut periods = periods.lock();
     if is_damage(error) {
         periods.set_aside(&file.path, error);
     }
+
     // Another reader may have renamed the file.
     if periods.is_readable(&file.path) {
         read.map(Some)

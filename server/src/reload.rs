@@ -25,6 +25,7 @@ async fn reload_on(hangups: std::io::Result<Signal>, app: App, actions: Arc<Acti
             return;
         }
     };
+
     while let Some(Some(())) = app.stop.run_until_cancelled(hangups.recv()).await {
         match reload(&app, &actions).await {
             Ok((ended_sessions, needs_restart)) => {
@@ -43,10 +44,12 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
     let config = config
         .map_err(|error| error.to_string())?
         .map_err(|error| error_chain(&error))?;
+
     // The new rules would apply at once, but new names of clusters only after a restart.
     check_clusters(&config.policy, &app.config.clusters).map_err(|error| {
         format!("{error}. A new or renamed cluster requires a restart; nothing was changed")
     })?;
+
     let needs_restart = settings_needing_restart(&app.config, &config);
     let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
     let detail = format!(
@@ -58,6 +61,7 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         .record_event_intent(author, "configuration", detail)
         .await;
     let entry = entry.map_err(|refusal| refusal.detail)?;
+
     let ended_sessions = app
         .authenticator
         .reload(&config.auth)
@@ -66,6 +70,7 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         app.authorizer.replace_policy(config.policy);
         actions.invalidate();
     }
+
     app.audit
         .record_event_outcome(entry, ended_sessions.clone().err())
         .await;
@@ -88,6 +93,7 @@ fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("public_url", old.public_url != new.public_url),
         ("metric", old.metric_paths != new.metric_paths),
     ];
+
     settings
         .into_iter()
         .filter(|(_, changed)| *changed)

@@ -70,6 +70,7 @@ impl RetentionClock {
             instant: now.instant,
             time: Timestamp(last.time.0 + step),
         };
+
         last.time
     }
 
@@ -110,6 +111,7 @@ mod tests {
             path: PathBuf::new(),
             last,
         };
+
         let advance = |seconds: u64, wall_ms: i64| {
             let instant = instant + Duration::from_secs(seconds);
             clock

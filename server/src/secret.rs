@@ -31,6 +31,7 @@ impl Secret {
                 path.display()
             ));
         }
+
         Ok(Self::new(line.to_owned()))
     }
 
@@ -61,6 +62,7 @@ pub fn read_private_file(path: &Path) -> Result<String, String> {
 /// Like [`read_private_file`], for a binary file.
 pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
     use std::os::unix::fs::MetadataExt as _;
+
     let shown = path.display();
     let unreadable = |error: std::io::Error| {
         format!(
@@ -68,6 +70,7 @@ pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
             describe_file(path)
         )
     };
+
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     // Kubernetes and systemd grant access to secrets through the group.
     let forbidden = if is_trusted_group(metadata.gid()) {
@@ -80,6 +83,7 @@ pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
             "`{shown}` can be read by others; chmod 600 {shown}"
         ));
     }
+
     if metadata.len() > Secret::MAX_FILE_BYTES {
         return Err(format!("`{shown}` is too long"));
     }
@@ -166,9 +170,11 @@ pub(crate) mod tests {
     #[test]
     fn file_that_others_can_read_is_rejected() {
         use std::os::unix::fs::PermissionsExt as _;
+
         let path = secret_file("s3cret\n").into_temp_path();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
         assert!(Secret::from_file(&path).unwrap_err().contains("chmod 600"));
+
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
         assert!(Secret::from_file(&path).unwrap().matches("s3cret"));
         for (mode, is_accepted) in [(0o460, false), (0o444, false), (0o440, true)] {

@@ -148,6 +148,7 @@ impl SessionPoller {
                 self.query_owners().await;
                 continue;
             }
+
             let next_poll =
                 OptionFuture::from(self.next_poll(&requested).map(|at| sleep_until(at.into())));
             tokio::select! {
@@ -170,6 +171,7 @@ impl SessionPoller {
                 ..DueQueries::default()
             };
         }
+
         let mut candidates = Vec::new();
         if sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
             candidates = self.mirror.current().lock_candidates();
@@ -178,6 +180,7 @@ impl SessionPoller {
             candidates.rotate_left(first);
             candidates.truncate(MAX_CANDIDATES);
         }
+
         let is_lock_due =
             |path: &ZnodePath| is_due(self.watches_at, self.watches_interval(requested, path));
         let watches = sessions || requested.locks.iter().any(is_lock_due);
@@ -216,6 +219,7 @@ impl SessionPoller {
             .iter()
             .map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
+
         let discard = sessions_at
             .filter(|_| self.has_report())
             .map(|at| at + MAX_AGE);
@@ -249,6 +253,7 @@ impl SessionPoller {
             self.candidates_at = Some(Instant::now());
             self.candidate_rounds = self.candidate_rounds.wrapping_add(1);
         }
+
         let locks = [due.locks, due.candidates].concat();
         if !locks.is_empty() {
             self.query_watches(locks).await;
@@ -263,6 +268,7 @@ impl SessionPoller {
         self.refresh_members().await;
         let now = ClockReading::now();
         self.sessions_at = Some(now);
+
         let unreadable = self.start_owners_query();
         let mut answers = self.ensemble.pending_answers();
 
@@ -272,6 +278,7 @@ impl SessionPoller {
         let has_members = self.ensemble.membership().has_members();
         let mut queries = ensemble::sessions(&mut servers, has_members, &unreadable, own.as_ref());
         let mut is_published = false;
+
         loop {
             tokio::select! {
                             next = queries.next() => {
@@ -285,6 +292,7 @@ impl SessionPoller {
                             }
                         }
         }
+
         drop(queries);
         self.ensemble.servers = servers;
         self.store_answers(&answers);
@@ -297,6 +305,7 @@ impl SessionPoller {
         let Some(session) = self.mirror.session() else {
             return;
         };
+
         let config = match timeout(OWN_SESSION_TIMEOUT, session.ensemble_config()).await {
             Ok(Ok(config)) => Some(config),
             Ok(Err(Error::NoNode | Error::NoAuth)) => None,
@@ -328,6 +337,7 @@ impl SessionPoller {
             chroot: self.chroot.clone(),
             locks,
         };
+
         // The mirror may have opened a new session since the last query for sessions.
         let own = self.mirror.session().as_ref().map(OwnSession::of);
         let found = self
@@ -344,6 +354,7 @@ impl SessionPoller {
             let by_path = own
                 .map(|(path, sessions)| (path.clone(), sessions.clone()))
                 .collect();
+
             (
                 lock,
                 LockWatches {
@@ -354,6 +365,7 @@ impl SessionPoller {
             )
         };
         self.watches = filter.locks.into_iter().map(watches_of).collect();
+
         self.watch_errors = found.errors;
     }
 
@@ -367,6 +379,7 @@ impl SessionPoller {
         let started = Instant::now();
         let dump = self.ensemble.dump(source, &unreadable).await;
         self.owners_interval = OWNERS_INTERVAL.max(started.elapsed() * OWNERS_PAUSE_FACTOR);
+
         if let Some(dump) = dump {
             self.store_owners(dump.owners);
             self.publish();
@@ -393,6 +406,7 @@ impl SessionPoller {
                 .as_ref()
                 .is_some_and(|own| answer.has_connection_of(own.id))
         };
+
         self.answers
             .iter()
             .filter(|answer| answer.dump.is_some())
@@ -423,6 +437,7 @@ impl SessionPoller {
             .watch_errors
             .get(server)
             .filter(|_| !self.watches.is_empty());
+
         let lacks_clock = self
             .own
             .as_ref()
@@ -435,6 +450,7 @@ impl SessionPoller {
             lacks_members.then_some(MEMBERS_UNKNOWN),
         ];
         let problems: Vec<&str> = problems.into_iter().flatten().collect();
+
         SessionSource {
             problem: (!problems.is_empty()).then(|| problems.join(" ")),
             ..answer.source.clone()

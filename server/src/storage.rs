@@ -95,6 +95,7 @@ fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     if sync {
         file.sync_all()?;
     }
+
     std::fs::rename(&new, path)?;
     if sync {
         sync_folder(path.parent().unwrap_or(Path::new("")))?;
@@ -139,6 +140,7 @@ pub(crate) fn open_database(
     connection.pragma_update(None, "synchronous", synchronous)?;
     connection.pragma_update(None, "trusted_schema", false)?;
     connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
+
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let mut found = schema_version(&transaction)?;
     if found == 0 {
@@ -163,6 +165,7 @@ pub(crate) fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
         schema_version(&connection)?;
         Ok(connection)
     };
+
     let opened = Connection::open_with_flags(path, flags).and_then(configure);
     let has_wal = path.with_extension("db-wal").exists();
     match (opened, path.to_str()) {

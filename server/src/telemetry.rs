@@ -21,6 +21,7 @@ pub fn start(is_quiet: bool) {
         .with_writer(std::io::stderr)
         // Reporting that the log cannot be written would panic.
         .log_internal_errors(false);
+
     let json = std::env::var("ZOOSCOPE_LOG_FORMAT").is_ok_and(|format| format == "json");
     if json {
         builder.json().init()

@@ -23,6 +23,7 @@ fn main() -> ExitCode {
         });
         return ExitCode::SUCCESS;
     }
+
     let mut selected = Vec::new();
     let mut update_readme = false;
     for argument in arguments {
@@ -40,6 +41,7 @@ fn main() -> ExitCode {
             }
         }
     }
+
     let machine = table::describe_machine();
     let rows = match runtime.block_on(rows::measure(&selected)) {
         Ok(rows) => rows,
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         }
     };
     print!("\n{}", table::plain(&rows));
+
     let markdown = table::markdown(&rows, &machine);
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
@@ -57,6 +60,7 @@ fn main() -> ExitCode {
         let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/README.md");
         written = written.and_then(|()| table::replace_between_markers(&readme, &markdown));
     }
+
     if let Err(error) = written {
         eprintln!("the table was not written: {error}");
         return ExitCode::FAILURE;

@@ -42,33 +42,39 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
         print!("{}", crate::table::plain(&new_rows));
         rows.extend(new_rows);
     };
+
     if is_selected("screens") {
         add(screens::rows().await?);
     }
     if is_selected("caches") {
         add(tree::library_caches().await?);
     }
+
     if is_selected("directory") {
         add(tree::large_directory().await?);
     }
     if is_selected("command") {
         add(tree::command_line().await?);
     }
+
     if is_selected("latency") {
         add(stream::latency().await?);
     }
     if is_selected("recorder") {
         add(stream::recorder().await?);
     }
+
     if is_selected("writes") {
         add(stream::write_rate().await?);
     }
     if is_selected("browsers") {
         add(stream::many_browsers().await?);
     }
+
     if is_selected("change") {
         add(change::rows());
     }
+
     if ["scan", "rescan", "search", "impact", "memory"]
         .into_iter()
         .any(is_selected)

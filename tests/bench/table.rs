@@ -58,6 +58,7 @@ impl Row {
             _ => format!("{ratio:.0}"),
         });
         let met = if self.met { "met" } else { "missed" };
+
         [
             self.name.clone(),
             self.measured.clone(),
@@ -85,6 +86,7 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     let lines: Vec<[String; 6]> = std::iter::once(COLUMNS.map(str::to_owned))
         .chain(rows.iter().map(Row::cells))
         .collect();
+
     let width = |column: usize| {
         lines
             .iter()
@@ -92,6 +94,7 @@ pub(crate) fn plain(rows: &[Row]) -> String {
             .max()
             .unwrap_or(0)
     };
+
     let widths: Vec<usize> = (0..COLUMNS.len()).map(width).collect();
     lines.iter().fold(String::new(), |mut text, line| {
         let cells = line
@@ -131,12 +134,14 @@ pub(crate) fn describe_machine() -> String {
             .nth(1)?;
         Some(value.trim().to_owned())
     };
+
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let model = field(&read("/proc/cpuinfo"), "model name")
         .unwrap_or_else(|| "an unknown processor".to_owned());
     let memory = field(&read("/proc/meminfo"), "MemTotal")
         .and_then(|text| text.trim_end_matches(" kB").parse::<f64>().ok())
         .map_or_else(String::new, |kib| format!(", {:.0} GiB", kib / 1_048_576.0));
+
     let kernel = read("/proc/sys/kernel/osrelease");
     let load = read("/proc/loadavg");
     let load = load.split(' ').next().unwrap_or_default();

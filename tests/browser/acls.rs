@@ -35,6 +35,7 @@ async fn acl_is_replaced_by_keyboard() {
     wait_for_focus(&browser, "[data-testid=plan-close]").await;
     browser.press_key(Key::Enter).await;
     tab_to(&browser, EDIT).await;
+
     let panel = "[data-testid=node-panel]";
     browser.wait_for_text(panel, "User ana").await;
     let acl = client.get_acl("/access/config").await.unwrap().0;
@@ -51,6 +52,7 @@ async fn acl_is_set_for_a_subtree() {
         zookeeper::put(&client, path, b"data").await;
         fixture.console.wait_for_znode(path).await;
     }
+
     open_screen(&browser, &fixture.console, "tree?path=/access-tree").await;
     browser.click("acl-edit").await;
     browser.click("acl-add").await;
@@ -71,6 +73,7 @@ async fn acl_is_set_for_a_subtree() {
     for path in ["/access-tree", "/access-tree/a", "/access-tree/b"] {
         assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");
     }
+
     browser.click("bulk-restore").await;
     browser
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "1")

@@ -112,6 +112,7 @@ async fn every_screen_fits_and_is_accessible() {
     click_in_row(&browser, "lock", "/app/locks/billing", "release-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "review").await;
+
     browser.close().await;
 }
 
@@ -125,11 +126,13 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
         } else {
             "light"
         };
+
         for scheme in ["dark", "light"] {
             browser.set_color_scheme(scheme).await;
             browser
                 .screenshot(&format!("{name}-{width}-{scheme}"))
                 .await;
+
             if scheme == axe_scheme {
                 browser.finish_animations().await;
                 let problems = browser.accessibility_problems().await;
@@ -139,11 +142,13 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
                 );
             }
         }
+
         assert_eq!(
             browser.horizontal_overflow().await,
             0,
             "{name} scrolls sideways at {width}"
         );
+
         for (script, problem) in [
             (FIND_UNLABELLED, "controls without a label"),
             (FIND_CLIPPED, "text is cut off"),
@@ -155,6 +160,7 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
             );
         }
     }
+
     browser.set_width(SCREEN_WIDTHS[0]).await;
 }
 
@@ -166,12 +172,14 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
     for number in 1..=6 {
         let worker = format!("worker-{number}");
         sessions.push(kazoo.connect_client(&worker).await);
+
         for name in ["billing", "index", "cache-of-thumbnails", "migrations"] {
             let object = format!("{worker} {name}");
             kazoo
                 .create(&worker, &object, "Lock", &lock(name), json!({}))
                 .await;
         }
+
         kazoo
             .create(
                 &worker,
@@ -181,6 +189,7 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
                 json!({"leases": 2}),
             )
             .await;
+
         kazoo
             .create(
                 &worker,
@@ -191,12 +200,14 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
             )
             .await;
     }
+
     let objects = |name: &str, workers: &[u32]| -> Vec<String> {
         workers
             .iter()
             .map(|worker| format!("worker-{worker} {name}"))
             .collect()
     };
+
     for (name, path, workers) in [
         ("billing", lock("billing"), vec![1, 2, 3, 4, 5, 6]),
         ("index", lock("index"), vec![2, 1]),
@@ -212,9 +223,11 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
             )
             .await;
     }
+
     for object in objects("pool", &[1, 2]) {
         kazoo.hold(&object).await;
     }
+
     for (object, kind, path) in [
         ("mail", "LockingQueue", "/jobs/mail"),
         ("thumbs", "Queue", "/jobs/thumbs"),
@@ -222,6 +235,7 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
         kazoo
             .create("worker-1", object, kind, path, json!({}))
             .await;
+
         for number in 1..=12 {
             let data = format!(
                 "{{\"id\": {number}, \"template\": \"receipt\", \"to\": \"ana@example.com\"}}"
@@ -229,6 +243,7 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
             kazoo.put(object, &data).await;
         }
     }
+
     kazoo.take("mail").await;
     zookeeper::put(
         &observer,

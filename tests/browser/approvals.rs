@@ -36,6 +36,7 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser
         .wait_for_attribute(REQUEST, "data-state", "waiting")
         .await;
+
     browser
         .attribute(REQUEST, "data-id")
         .await
@@ -50,6 +51,7 @@ async fn approved_release_is_executed_by_requester() {
     let sessions = kazoo
         .queue_for_lock(&observer, "/two/lock", &["one", "two"])
         .await;
+
     let (ann, eve) = open_two_browsers(&fixture.console, "eve").await;
     eve.wait_for_text("main", "No pending approvals").await;
 
@@ -72,6 +74,7 @@ async fn approved_release_is_executed_by_requester() {
         ],
     )
     .await;
+
     let count = ".rail-item[href$=approvals] .rail-count";
     eve.wait_for_attribute(count, "title", "1 request waits for you")
         .await;
@@ -81,6 +84,7 @@ async fn approved_release_is_executed_by_requester() {
     eve.fill("approval-why", "seen by me as well").await;
     eve.click_selector(APPROVE).await;
     eve.wait_for_attribute(CARD, "data-state", "approved").await;
+
     // An approval executes nothing.
     zookeeper::wait_for_children(&observer, "/two/lock", 2).await;
 
@@ -98,6 +102,7 @@ async fn approved_release_is_executed_by_requester() {
             .session,
         sessions[1]
     );
+
     eve.wait_for_text("main", "No pending approvals").await;
     ann.close().await;
     eve.close().await;
@@ -108,6 +113,7 @@ async fn rejection_shows_person_and_reason() {
     let fixture = start_with_users(RULES).await;
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("one", "/two/lock").await;
+
     let (ann, bob) = open_two_browsers(&fixture.console, "bob").await;
     let id = request_approval(&ann, "I am in a hurry").await;
     bob.wait_for_attribute(CARD, "data-id", &id).await;
@@ -115,12 +121,14 @@ async fn rejection_shows_person_and_reason() {
         !bob.is_enabled("[data-testid=approval-reject]").await,
         "a rejection needs a reason"
     );
+
     bob.fill("approval-why", "call the team first").await;
     bob.click("approval-reject").await;
     ann.wait_for_attribute(REQUEST, "data-state", "rejected")
         .await;
     ann.wait_for_texts(REQUEST, &["bob", "call the team"]).await;
     assert!(!ann.is_enabled(EXECUTE).await);
+
     ann.screenshot("sheet-rejected").await;
 
     // A different reason creates a new request. It is listed for its requester, who cannot approve it.
@@ -132,6 +140,7 @@ async fn rejection_shows_person_and_reason() {
     ann.wait_until_gone(PLAN_DIALOG).await;
     ann.open(&fixture.console.url("/c/test/approvals")).await;
     wait_until_live(&ann).await;
+
     let waiting = format!("{CARD}[data-state=waiting]");
     ann.wait_for_text(&waiting, "the team agreed").await;
     assert!(
@@ -144,6 +153,7 @@ async fn rejection_shows_person_and_reason() {
     bob.wait_for_text(&waiting, "the team agreed").await;
     bob.click_selector(&format!("{waiting} [data-testid=approval-approve]"))
         .await;
+
     let approved = format!("{CARD}[data-state=approved]");
     ann.click_selector(&format!("{approved} [data-testid=approval-open]"))
         .await;
@@ -165,6 +175,7 @@ async fn changed_lock_cannot_be_approved() {
     kazoo
         .queue_for_lock(&observer, "/two/lock", &["one", "two"])
         .await;
+
     let (ann, eve) = open_two_browsers(&fixture.console, "eve").await;
     let id = request_approval(&ann, "stuck since the deployment").await;
     eve.wait_for_attribute(CARD, "data-id", &id).await;
@@ -175,6 +186,7 @@ async fn changed_lock_cannot_be_approved() {
         .await;
     eve.wait_until_enabled(APPROVE, false).await;
     eve.screenshot("approvals-changed").await;
+
     // The browser logs the refusal of the old plan.
     ann.find(CHANGED).await;
     short_pause().await;
@@ -188,11 +200,13 @@ async fn request_about_a_znode_links_to_the_tree() {
     let fixture = start_with_users(RULES).await;
     let browser = Browser::start().await;
     zookeeper::put(&fixture.client().await, "/two/config", b"old value").await;
+
     let bob = fixture.console.sign_in("bob").await;
     let plan = bob
         .wait_for_plan(&Action::Delete(bob.wait_for_target("/two/config").await))
         .await;
     assert_eq!(bob.post_confirmation(&plan, "key").await.status, 202);
+
     open_as(&browser, &fixture.console, "eve", "approvals").await;
     browser
         .click_selector(&format!("{CARD} .request-head a"))

@@ -39,6 +39,7 @@ async fn release(
     };
     let executed = console.execute(&plan.digest, &request).await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
+
     executed.audit_id
 }
 
@@ -56,9 +57,11 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         "name": "billing", "path": "/billing/locks/*", "kind": "mutex", "members": r"m-(?<sequence>-?\d+)", "persistent": true,
     });
     assert_eq!(console.post("/recipes", &locks).await.status, 200);
+
     for lock in ["invoices", "dunning"] {
         zookeeper::put(&client, &format!("/billing/locks/{lock}"), b"").await;
     }
+
     let reason = "held by a worker that was stopped\r\n<b>at three</b>";
     let first = release(
         console,
@@ -68,6 +71,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         Some("OPS-4711"),
     )
     .await;
+
     let second = release(
         console,
         &client,
@@ -76,6 +80,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         None,
     )
     .await;
+
     let refused = console.delete("/recipes/none").await;
     assert_eq!(refused.status, 404);
 
@@ -83,6 +88,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser.wait_for_count(ROW, 4).await;
     let outcomes = browser.attributes(ROW, "data-outcome").await;
     assert_eq!(outcomes, ["refused", "done", "done", "done"]);
+
     let texts = [
         "OPS-4711",
         "held by a worker",
@@ -103,6 +109,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser
         .wait_for_attributes(ROW, "data-outcome", &["refused"])
         .await;
+
     let address = browser.script("return location.search").await;
     assert_eq!(address, json!("?outcome=refused"));
     open_screen(
@@ -133,6 +140,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
             &["OPS-4711", "Delete", "/billing/locks/invoices", "billing-7"],
         )
         .await;
+
     let details = browser
         .wait_for_texts(
             ENTRY,
@@ -143,6 +151,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         details.contains("<b>at three</b>"),
         "the reason is shown as text: {details}"
     );
+
     check_appearance(&browser, "audit-entry").await;
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(ENTRY).await;
@@ -153,6 +162,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         .unwrap();
     let reply = console.get(href.strip_prefix("/api/v1").unwrap()).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
+
     let exported: Vec<AuditEntry> = reply.json();
     assert!(
         exported.iter().all(|entry| entry.kind == "release") && exported.len() == 6,

@@ -28,6 +28,7 @@ async fn private_znodes_are_locked_without_invented_values() {
     for directory in ["/app/lock", "/app/queue"] {
         zookeeper::put(&client, directory, b"").await;
     }
+
     client
         .create(
             "/app/secret",
@@ -36,6 +37,7 @@ async fn private_znodes_are_locked_without_invented_values() {
         )
         .await
         .unwrap();
+
     for _ in 0..2 {
         private::contend(
             &client,
@@ -51,6 +53,7 @@ async fn private_znodes_are_locked_without_invented_values() {
     browser
         .wait_for_text(&row_selector("tree", "/app/secret"), "no read access")
         .await;
+
     let panel = browser
         .wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds")
         .await;
@@ -58,6 +61,7 @@ async fn private_znodes_are_locked_without_invented_values() {
         !panel.contains("persistent") && !panel.contains("1970") && !panel.contains("0 B"),
         "{panel}"
     );
+
     check_appearance(&browser, "private-znode").await;
 
     open_screen(&browser, console, "tree?path=/app").await;
@@ -68,6 +72,7 @@ async fn private_znodes_are_locked_without_invented_values() {
         !row.contains(|character: char| character.is_ascii_digit()),
         "{row}"
     );
+
     check_appearance(&browser, "private-child").await;
 
     open_screen(&browser, console, "lock?path=/app/lock").await;
@@ -84,6 +89,7 @@ async fn private_znodes_are_locked_without_invented_values() {
         .wait_for_texts("[data-testid=item-row]", &["no read access", "≥"])
         .await;
     assert!(!row.contains("0 B"), "{row}");
+
     check_appearance(&browser, "private-queue").await;
 
     open_screen(&browser, console, "overview").await;
@@ -133,6 +139,7 @@ async fn fallback_is_shown_with_the_age_of_its_scan() {
             &["WatchManagerOptimized", "The last scan is"],
         )
         .await;
+
     check_appearance(&browser, "fallback-dialog").await;
     browser.close().await;
 
@@ -143,6 +150,7 @@ async fn fallback_is_shown_with_the_age_of_its_scan() {
             .headers
             .contains_key(SCAN_AGE_HEADER)
     );
+
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
     assert!(
         locks.contains("WatchManagerOptimized") && locks.contains("The last scan is"),
@@ -159,6 +167,7 @@ async fn lost_transactions_have_a_banner() {
     for _ in 0..20 {
         zookeeper::put(&client, "/lost", b"").await;
     }
+
     fixture.console.wait_for_version("/lost", 20).await;
     open_screen(&browser, &fixture.console, "overview").await;
 

@@ -29,6 +29,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     for data in ["poison one", "good", "poison two", "poison three"] {
         kazoo.put("mail", data).await;
     }
+
     let items = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
     open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
     wait_for_rows(&browser, "item", &items).await;
@@ -48,6 +49,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
             row_selector("item", &items[3])
         ))
         .await;
+
     browser.type_keys("X").await;
     browser
         .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
@@ -64,6 +66,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         !browser.is_enabled("[data-testid=bulk-execute]").await,
         "the confirmation is missing"
     );
+
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
     browser
@@ -73,6 +76,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         .wait_for_exact_text("[data-testid=bulk-done]", "3")
         .await;
     assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
+
     check_appearance(&browser, "bulk-done").await;
     browser.click("bulk-close").await;
     browser.wait_until_gone(DIALOG).await;
@@ -88,10 +92,12 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     )
     .await;
     browser.wait_for_count("[data-testid=item-row]", 3).await;
+
     let letters = row_paths(&browser, "item").await;
     let first = row_selector("item", &letters[0]);
     let preview = browser.text(&format!("{first} .c-preview")).await;
     assert_eq!(preview, "they break the worker");
+
     browser.click_selector(&format!("{first} .c-name")).await;
     browser
         .wait_for_text("[data-testid=letter]", &items[0])
@@ -115,6 +121,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser
         .wait_for_exact_text("[data-testid=bulk-done]", "3")
         .await;
+
     let mut replayed = Vec::new();
     for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
         let data = observer
@@ -124,6 +131,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
             .0;
         replayed.push(String::from_utf8(data).unwrap());
     }
+
     replayed.sort();
     assert_eq!(
         replayed,
@@ -148,6 +156,7 @@ async fn running_bulk_is_shown_after_page_reload() {
         b"a letter",
     )
     .await;
+
     console.wait_for_items(queue, 200).await;
     let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
     let plan = console.plan_bulk(&request).await.unwrap();
@@ -159,6 +168,7 @@ async fn running_bulk_is_shown_after_page_reload() {
         )
         .await
         .unwrap();
+
     console.wait_for_failpoint().await;
     open_screen(&browser, console, "queues").await;
     browser.click("toast-lead").await;
@@ -171,5 +181,6 @@ async fn running_bulk_is_shown_after_page_reload() {
     browser
         .wait_for_attribute(PROGRESS, "data-state", "stopped")
         .await;
+
     browser.close().await;
 }

@@ -69,6 +69,7 @@ async fn only_change_after_pause_is_highlighted() {
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
+
     let put = async || {
         create_sequential(
             &client,
@@ -78,11 +79,13 @@ async fn only_change_after_pause_is_highlighted() {
         )
         .await
     };
+
     zookeeper::put(&client, "/calm/queue", b"").await;
     put().await;
     open_screen(&browser, &fixture.console, "queues").await;
     browser.find(&row_selector("queue", "/calm/queue")).await;
     browser.script(RECORD_HIGHLIGHTS).await;
+
     let read_changes = async |depth: &str| {
         browser
             .wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| {
@@ -90,18 +93,22 @@ async fn only_change_after_pause_is_highlighted() {
             })
             .await;
         tokio::time::sleep(Duration::from_millis(1_500)).await;
+
         browser
             .script_as::<(Vec<f64>, usize)>(
                 "return [window.recording.changeTimes, window.recording.highlights]",
             )
             .await
     };
+
     // A new row is not highlighted either.
     tokio::time::sleep(Duration::from_secs(1)).await;
+
     for _ in 0..20 {
         put().await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+
     let (change_times, highlights) = read_changes("21").await;
     assert!(
         change_times.len() >= 5 && highlights < change_times.len(),
@@ -111,6 +118,7 @@ async fn only_change_after_pause_is_highlighted() {
         (1..=expected_highlights(&change_times)).contains(&highlights),
         "{highlights} highlights of {change_times:?}"
     );
+
     put().await;
     let (_, total) = read_changes("22").await;
     assert_eq!(
@@ -130,6 +138,7 @@ async fn busy_list_is_reordered_once_a_second() {
         zookeeper::put(&client, &lock_path(lock), b"").await;
         create_contender(&client, lock, lock).await;
     }
+
     open_screen(&browser, &fixture.console, "locks").await;
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
@@ -147,12 +156,14 @@ async fn busy_list_is_reordered_once_a_second() {
             join_all(deletions).await.iter().all(Result::is_ok),
             "waiters are deleted"
         );
+
         waiting = created;
         if started.elapsed() > CHANGE_TIME {
             break;
         }
         tokio::time::sleep(CHANGE_INTERVAL).await;
     }
+
     let took = started.elapsed();
     browser
         .wait_for("locks with waiters are first", async || {
@@ -172,11 +183,13 @@ async fn busy_list_is_reordered_once_a_second() {
         (1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new),
         "{max_new} new rows in one frame"
     );
+
     // Count changes within half a second as one.
     let reorderings = 1 + reorder_times
         .windows(2)
         .filter(|pair| pair[1] - pair[0] > 500.0)
         .count();
+
     // A late frame splits one reordering into two, and a slow browser is still at work after the last change.
     let browser_seconds = (reorder_times[reorder_times.len() - 1] - reorder_times[0]) / 1_000.0;
     assert!(

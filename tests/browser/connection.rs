@@ -22,11 +22,13 @@ async fn lost_connection_is_shown_and_recovers() {
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;
     console.wait_until_live(TIMEOUT).await;
+
     let session = kazoo
         .queue_for_lock(&observer, LOCK, &["ann", "bob"])
         .await
         .remove(0);
     open_screen(&browser, &console, "locks?q=/connection/").await;
+
     let button = format!(
         "{} [data-testid=release-button]",
         row_selector("lock", LOCK)
@@ -39,6 +41,7 @@ async fn lost_connection_is_shown_and_recovers() {
         .wait_for_attribute(CONNECTION_STATE, "data-state", "stale")
         .await;
     browser.wait_until_enabled(&button, false).await;
+
     let reason = browser
         .attribute(&format!("{} .action", row_selector("lock", LOCK)), "title")
         .await
@@ -47,6 +50,7 @@ async fn lost_connection_is_shown_and_recovers() {
         reason.starts_with("Not available while the connection is “stale"),
         "{reason}"
     );
+
     let shown = browser.text(&row_selector("lock", LOCK)).await;
     assert!(
         shown.contains("ann") && shown.contains("bob"),
@@ -57,6 +61,7 @@ async fn lost_connection_is_shown_and_recovers() {
         1,
         "the page is marked as stale"
     );
+
     kazoo.release("ann").await.unwrap();
     proxy.heal();
     wait_until_live(&browser).await;
@@ -68,6 +73,7 @@ async fn lost_connection_is_shown_and_recovers() {
     // An open plan dialog is disabled too.
     browser.click_selector(&button).await;
     plan_text(&browser).await;
+
     let bob = kazoo.report().await.get("bob").unwrap().session.clone();
     assert_ne!(bob, session);
     browser.fill("plan-reason", "it is stuck").await;
@@ -98,9 +104,11 @@ async fn lost_connection_is_shown_and_recovers() {
             .contains("bob"),
         "the last known state is still shown"
     );
+
     console.restart().await;
     wait_until_live(&browser).await;
     browser.wait_until_enabled(&button, true).await;
+
     // The browser logs each failed connection.
     browser.clear_console_errors().await;
 

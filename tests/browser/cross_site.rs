@@ -87,6 +87,7 @@ async fn dns_rebinding_is_refused() {
     };
     let browser = Browser::start_with(options).await;
     let port = fixture.console.address().rsplit_once(':').unwrap().1;
+
     for name in names {
         for path in [
             "/",
@@ -102,6 +103,7 @@ async fn dns_rebinding_is_refused() {
                 .script("return performance.getEntriesByType('navigation')[0].responseStatus")
                 .await;
             assert_eq!(status, json!(421), "{name}{path}");
+
             let shown: String = browser
                 .script_as("return document.documentElement.outerHTML")
                 .await;
@@ -110,6 +112,7 @@ async fn dns_rebinding_is_refused() {
                 "nothing is served: {shown}"
             );
         }
+
         // For the browser this is a same-origin request.
         assert_eq!(
             browser.async_script(SAME_ORIGIN_REQUESTS).await,
@@ -117,6 +120,7 @@ async fn dns_rebinding_is_refused() {
             "{name}"
         );
     }
+
     // The right name still works in this browser.
     browser.clear_console_errors().await;
     browser.open(&fixture.console.url("/c/test/locks")).await;
@@ -138,6 +142,7 @@ async fn malicious_page_cannot_use_operator_session() {
     let browser = Browser::start_with(options).await;
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
+
     let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1)
         .await
         .remove(0);
@@ -145,6 +150,7 @@ async fn malicious_page_cannot_use_operator_session() {
 
     let [bob, eve] = console.sign_in_each(["bob", "eve"]).await;
     let port = console.address().rsplit_once(':').unwrap().1.to_owned();
+
     // A subdomain gets the cookies of its siblings, and another port gets those of the same address.
     for (host, pages) in [
         (
@@ -158,6 +164,7 @@ async fn malicious_page_cannot_use_operator_session() {
             .open(&format!("{base}/login?back=/c/test/locks"))
             .await;
         sign_in(&browser, "ann").await;
+
         for page in pages {
             let what = format!("{page} against {host}");
             let release =
@@ -165,11 +172,13 @@ async fn malicious_page_cannot_use_operator_session() {
             let digest = eve.plan(&release).await.unwrap().digest;
             browser.network_events().await;
             browser.open(&site.url(page)).await;
+
             let attack =
                 format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
             let results = browser.async_script(&attack).await;
             short_pause().await;
             assert!(results.is_object(), "{what}: {results}");
+
             for (name, result) in results.as_object().unwrap() {
                 let result = result.as_str().unwrap();
                 assert!(
@@ -185,6 +194,7 @@ async fn malicious_page_cannot_use_operator_session() {
                     "{what}: {name}: {result}"
                 );
             }
+
             assert_unharmed(&bob, &browser, &base, &what).await;
             let holders = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await;
             assert_eq!(holders, std::slice::from_ref(&holder), "{what}");
@@ -193,17 +203,21 @@ async fn malicious_page_cannot_use_operator_session() {
                 "{what}: the requests were sent"
             );
         }
+
         browser.clear_console_errors().await;
     }
+
     let received = site.received_requests().join("\n");
     assert!(
         received.contains("zooscope-"),
         "the browser sends the cookie to other ports of the same host"
     );
+
     for host in ["console.example.test", "127.0.0.1"] {
         let referer = format!("referer\": \"http://{host}:{port}");
         assert!(!received.to_lowercase().contains(&referer), "{received}");
     }
+
     let audit = bob.get("/audit?limit=1000").await.text;
     assert!(!audit.contains("forged"), "{audit}");
     browser.close().await;

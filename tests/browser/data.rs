@@ -43,6 +43,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let client = fixture.client().await;
     let nested = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
     let long = "line\n".repeat(100_000) + "the end";
+
     for (name, data) in [
         ("gzip", gzip(b"{\"max_batch\":500}")),
         ("nested", gzip(nested.as_bytes())),
@@ -53,6 +54,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     ] {
         zookeeper::put(&client, &format!("/data/{name}"), &data).await;
     }
+
     let console = &fixture.console;
     console.wait_for_znode("/data/chinese").await;
     let open =
@@ -61,6 +63,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     open("gzip").await;
     browser.wait_for_text(DATA, "  \"max_batch\": 500").await;
     assert_eq!(browser.text(LAYERS).await, "gzip → JSON");
+
     open("nested").await;
     browser.wait_for_exact_text(LAYERS, "gzip → JSON").await;
     browser.wait_for_text(REST, "Only the beginning").await;
@@ -74,6 +77,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let is_complete =
         format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
     assert_eq!(browser.script(&is_complete).await, false);
+
     browser.click("show-more").await;
     browser.wait_for_script(&is_complete, json!(true)).await;
     let link = browser
@@ -100,9 +104,11 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
     for path in ["/app/a", "/app/b"] {
         zookeeper::put(&client, path, b"data").await;
     }
+
     fixture.console.wait_for_znode("/app/b").await;
     open_screen(&browser, &fixture.console, "tree?path=/app").await;
     browser.click("export").await;
+
     let dialog = "[data-testid=export-dialog]";
     browser.wait_for_text(dialog, "3 znodes, 8 B").await;
     let url = "/api/v1/clusters/test/export?path=/app";
@@ -118,6 +124,7 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
             .await,
         Some(format!("{}{url}", harness::reverse_proxy::base_path()))
     );
+
     let url = url.trim_start_matches("/api/v1");
     let file = fixture
         .console
@@ -128,9 +135,11 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
         .bytes()
         .await
         .unwrap();
+
     let mut lines = String::new();
     GzDecoder::new(&*file).read_to_string(&mut lines).unwrap();
     assert_eq!(lines.lines().count(), 5);
+
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(dialog).await;
     wait_for_focus(&browser, "[data-testid=export]").await;

@@ -32,14 +32,17 @@ pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl As
 #[tokio::test]
 async fn changes_of_two_users_are_merged() {
     const PATH: &str = "/conflict/billing";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
+
     let json = |batch: u32, retries: u32, timeout: u32| {
         format!(
             r#"{{"endpoint":"billing:8443","max_batch":{batch},"retry_limit":{retries},"timeout_ms":{timeout}}}"#
         )
     };
+
     zookeeper::put(&client, PATH, json(200, 3, 3000).as_bytes()).await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
     browser.click("edit-button").await;
@@ -53,6 +56,7 @@ async fn changes_of_two_users_are_merged() {
         .console
         .execute_action(&Action::SetData(SetData { target, data }))
         .await;
+
     let expected = "saved version 1 while you were editing version 0";
     browser.wait_for_text(CONFLICT, expected).await;
     assert_eq!(
@@ -61,6 +65,7 @@ async fn changes_of_two_users_are_merged() {
         "one line was changed by both"
     );
     assert!(!browser.is_enabled(REVIEW).await, "no version is chosen");
+
     check_appearance(&browser, "editor-conflict").await;
 
     browser.click("use-yours").await;
@@ -81,6 +86,7 @@ async fn unsaved_text_is_not_lost() {
     for name in ["one", "two"] {
         zookeeper::put(&client, &format!("/unsaved/{name}"), b"a").await;
     }
+
     open_screen(&browser, &fixture.console, "tree?path=/unsaved/one").await;
     browser.click("edit-button").await;
     browser.fill("editor-text", "my text").await;
@@ -98,6 +104,7 @@ async fn unsaved_text_is_not_lost() {
         .wait_for_script("return window.asked", json!(true))
         .await;
     short_pause().await;
+
     let text = browser
         .script(&format!("return document.querySelector({TEXT:?}).value"))
         .await;
@@ -114,6 +121,7 @@ async fn unsaved_text_is_not_lost() {
 #[tokio::test]
 async fn character_set_does_not_damage_edited_bytes() {
     const PATH: &str = "/editor/chinese";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -127,6 +135,7 @@ async fn character_set_does_not_damage_edited_bytes() {
     browser.click("edit-button").await;
     browser.find(TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
+
     // The same bytes and two more.
     browser.fill("editor-text", "1tDOxA==").await;
     browser.click("editor-review").await;

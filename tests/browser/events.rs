@@ -35,6 +35,7 @@ async fn events_are_filtered_and_paused() {
         .await;
     wait_for_newest(&browser, "/events/a", "deleted").await;
     assert!(browser.count("[data-testid=event-row]").await >= 3);
+
     browser
         .fill("filter", "path:/events/** type:exploded")
         .await;
@@ -49,17 +50,20 @@ async fn events_are_filtered_and_paused() {
     browser
         .wait_for_attribute("[data-testid=pause-button]", "aria-pressed", "true")
         .await;
+
     let before = row_paths(&browser, "event").await;
     for number in 0..5 {
         zookeeper::put(&client, &format!("/events/new-{number}"), b"").await;
         zookeeper::put(&client, &format!("/eventless/new-{number}"), b"").await;
     }
+
     browser
         .wait_for_exact_text(NEW_EVENTS, "5 new events")
         .await;
     short_pause().await;
     assert_eq!(browser.text(NEW_EVENTS).await, "5 new events");
     assert_eq!(row_paths(&browser, "event").await, before);
+
     browser.click("pause-button").await;
     wait_for_newest(&browser, "/events/new-4", "created").await;
     assert_eq!(browser.text(NEW_EVENTS).await, "");
@@ -76,15 +80,18 @@ async fn events_are_filtered_and_paused() {
 async fn change_event_opens_its_diff() {
     const PATH: &str = "/changes/limits";
     const CHANGE: &str = "[data-testid=earlier-values] details[open]";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, PATH, b"max=1\nmin=0\n").await;
     fixture.console.wait_for_version(PATH, 0).await;
+
     for (version, data) in [(1, b"max=2\nmin=0\n"), (2, b"max=3\nmin=0\n")] {
         client.set_data(PATH, data, None).await.unwrap();
         fixture.console.wait_for_version(PATH, version).await;
     }
+
     open_screen(
         &browser,
         &fixture.console,
@@ -94,6 +101,7 @@ async fn change_event_opens_its_diff() {
     wait_for_rows(&browser, "event", &[PATH, PATH]).await;
     tab_to(&browser, "[data-testid=event-row]:nth-child(2)").await;
     browser.press_key(Key::Enter).await;
+
     let is_first_change =
         |text: &str| text.contains("max=1") && text.contains("max=2") && !text.contains("max=3");
     browser
@@ -118,6 +126,7 @@ async fn change_event_opens_its_diff() {
     confirm_plan(&browser, "the first limit was right", "").await;
     browser.click("plan-close").await;
     assert_eq!(client.get_data(PATH).await.unwrap().0, b"max=1\nmin=0\n");
+
     browser
         .wait_for_text("[data-testid=earlier-values]", "Version 3")
         .await;
@@ -135,6 +144,7 @@ async fn change_event_opens_its_diff() {
         &format!("tree?path={PATH}&change=1"),
     )
     .await;
+
     browser
         .wait_for_text("[data-testid=change-missing]", "no longer has")
         .await;

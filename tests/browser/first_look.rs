@@ -26,6 +26,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
     browser.open(&console.wait_for_word("?key=", 0).await).await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, "/a/b/c/default/overview");
+
     browser
         .wait_for_text("[data-testid=first-look]", "not encrypted")
         .await;
@@ -36,6 +37,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
         .wait_for_text("[data-testid=config-lines]", "HASH")
         .await;
     check_appearance(&browser, "enable-actions").await;
+
     let authority = CertificateAuthority::generate();
     let files = authority.issue_certificate("127.0.0.1");
     let lines = lines

@@ -74,6 +74,7 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
     if !confirmation.is_empty() {
         browser.fill("plan-confirm", confirmation).await;
     }
+
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute(OUTCOME, "data-outcome", "done")
@@ -133,6 +134,7 @@ pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: 
         }
         focused
     };
+
     browser
         .wait_for(&format!("{selector} has the focus"), step)
         .await;

@@ -61,6 +61,7 @@ async fn past_is_viewed_by_keyboard() {
     browser
         .wait_for_attribute(CONNECTION_STATE, "data-state", "past")
         .await;
+
     let row = row_selector("lock", LOCK);
     browser
         .wait_for_exact_text(&format!("{row} .c-holder"), "ann")
@@ -71,6 +72,7 @@ async fn past_is_viewed_by_keyboard() {
             .is_enabled(&format!("{row} [data-testid=release-button]"))
             .await
     );
+
     let reason = browser.attribute(&format!("{row} .action"), "title").await;
     assert!(
         reason
@@ -78,6 +80,7 @@ async fn past_is_viewed_by_keyboard() {
             .is_some_and(|reason| reason.contains("in the past")),
         "{reason:?}"
     );
+
     check_appearance(&browser, "rewind").await;
 
     let step = format!("/clusters/{CLUSTER}/history/step?to=next&at={moment}");
@@ -85,12 +88,14 @@ async fn past_is_viewed_by_keyboard() {
         .console
         .wait_for_json(&step, |next: &HistoryStep| next.at.is_some())
         .await;
+
     for (key, holder) in [("]", "bob"), ("[", "ann")] {
         browser.type_keys(key).await;
         browser
             .wait_for_exact_text(&format!("{row} .c-holder"), holder)
             .await;
     }
+
     assert!(browser.location().await.contains("/locks?at="));
 
     // The tree has no past. Links to other pages keep the moment.
@@ -116,6 +121,7 @@ async fn past_is_viewed_by_keyboard() {
 async fn timeline_and_map_show_who_blocked() {
     let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
+
     // Waits are saved every ten seconds.
     let from = Timestamp(moment.0 - 60_000);
     let to = Timestamp(moment.0 + 60_000);
@@ -143,6 +149,7 @@ async fn timeline_and_map_show_who_blocked() {
     browser.wait_for_texts(".t-lanes", &["ann", "bob"]).await;
     check_appearance(&browser, "timeline").await;
     open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
+
     let rows = "return [...document.querySelectorAll('[data-testid=timeline-row] .c-who')]
         .map(cell => cell.innerText.trim())";
     browser.wait_for_script(rows, json!(["bob", "ann"])).await;
@@ -167,6 +174,7 @@ async fn timeline_and_map_show_who_blocked() {
             Err(note)
         })
         .await;
+
     browser.press_key(Key::Enter).await;
     browser
         .wait_for_attribute(CONNECTION_STATE, "data-state", "past")
@@ -188,6 +196,7 @@ async fn long_wait_is_an_incident() {
         if page.open > 0 { Ok(()) } else { Err(page) }
     })
     .await;
+
     open_screen(&browser, &fixture.console, "incidents").await;
     let incident = "[data-testid=incident][data-code=waiting_long]";
     browser.wait_for_texts(incident, &["bob", "billing"]).await;
@@ -195,6 +204,7 @@ async fn long_wait_is_an_incident() {
         browser.attribute(incident, "data-open").await.as_deref(),
         Some("true")
     );
+
     check_appearance(&browser, "incidents").await;
     browser.click("incident-moment").await;
     browser

@@ -25,6 +25,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     for data in ["first", "second"] {
         kazoo.put("sender", data).await;
     }
+
     let names = zookeeper::wait_for_children(&observer, QUEUE, 2).await;
     open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
     wait_for_rows(&browser, "item", &names).await;
@@ -37,6 +38,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     check_appearance(&browser, "put-review").await;
     confirm_plan(&browser, "test the workers", "mail").await;
     browser.click("plan-close").await;
+
     let names = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
     wait_for_rows(&browser, "item", &names).await;
 
@@ -46,6 +48,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     browser.click("item-head").await;
     confirm_plan(&browser, "urgent", "").await;
     browser.click("plan-close").await;
+
     let head = browser
         .wait_for("the moved item is first", async || {
             let mut stored = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
@@ -69,12 +72,14 @@ async fn item_is_added_moved_deleted_and_restored() {
         &format!("audit?id={}", encode_query(&audit_id)),
     )
     .await;
+
     browser.click("restore-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "restore").await;
     confirm_plan(&browser, "deleted by mistake", &head).await;
     check_appearance(&browser, "restored").await;
     assert_eq!(browser.count(OUTCOME).await, 1);
+
     let restored = observer
         .get_data(&format!("{QUEUE}/{head}"))
         .await
@@ -100,6 +105,7 @@ async fn item_is_requeued_unless_taken() {
     for data in ["one", "two", "three", "four"] {
         kazoo.put("mail", data).await;
     }
+
     zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
 
     open_screen(&browser, &fixture.console, "queues?q=/requeue/").await;
@@ -108,6 +114,7 @@ async fn item_is_requeued_unless_taken() {
         .await;
     browser.find_id("queue-page").await;
     browser.wait_for_count("[data-testid=item-row]", 4).await;
+
     let items = row_paths(&browser, "item").await;
     let entries = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
     assert_eq!(items, entries, "in the order that consumers take them");
@@ -127,11 +134,13 @@ async fn item_is_requeued_unless_taken() {
     let plan = plan_text(&browser).await;
     assert!(plan.contains(&format!("{ENTRIES}/{}", items[0])), "{plan}");
     assert!(!browser.is_enabled(EXECUTE).await, "a reason is missing");
+
     let confirmations = browser.count("[data-testid=plan-confirm]").await;
     assert_eq!(
         confirmations, 0,
         "requeueing one item needs no confirmation text"
     );
+
     confirm_plan(&browser, "its worker was broken", "").await;
     let created = browser
         .text("[data-testid=plan-outcome] a:not([data-testid=audit-id])")
@@ -148,6 +157,7 @@ async fn item_is_requeued_unless_taken() {
             .unwrap()
             .is_none()
     );
+
     browser.click("plan-close").await;
     let tail = created.rsplit('/').next().unwrap();
     let expected = [items[1].as_str(), &items[2], &items[3], tail];
@@ -165,12 +175,14 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
     browser.fill("plan-reason", "too late").await;
     browser.wait_until_enabled(EXECUTE, true).await;
     assert_eq!(kazoo.take("mail").await, "two");
+
     browser
         .wait_until_text(CHANGED, "the consumer", |text| {
             text.contains("consumer") || text.contains(consumer)
         })
         .await;
     assert!(!browser.is_enabled(EXECUTE).await);
+
     // The browser logs the refusal of the plan.
     browser.clear_console_errors().await;
     close_plan(browser).await;
@@ -186,6 +198,7 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
             "A consumer is processing this item.",
         )
         .await;
+
     let next = format!(
         "{} [data-testid=requeue-button]",
         row_selector("item", items[1])

@@ -58,6 +58,7 @@ async fn lock_is_released_by_keyboard() {
         .await;
     kazoo.wait_for_state("bob", ObjectState::Holding).await;
     assert_eq!(browser.count(HELP).await, 0);
+
     close_plan_by_keyboard(&browser).await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
 
@@ -88,6 +89,7 @@ async fn open_screens_by_key(browser: &Browser) {
             .await;
         assert!(browser.location().await.contains(&format!("/{screen}")));
     }
+
     let before = browser.attribute("html", "data-theme").await;
     browser.type_keys("t").await;
     browser
@@ -145,10 +147,12 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
             .find(&format!("#found li:first-child [title={path:?}]"))
             .await;
         browser.press_key(Key::Enter).await;
+
         if width == SCREEN_WIDTHS[0] {
             // Narrow screens show only the selected znode.
             wait_for_focus(&browser, &row_selector("tree", &path)).await;
         }
+
         edit_with_conflict(&browser, &client, &path).await;
 
         press(&browser, "znode-menu-button").await;
@@ -161,12 +165,14 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         press(&browser, "znode-delete-tree").await;
         execute_by_keyboard(&browser, "2").await;
         assert!(client.check_stat(&path).await.unwrap().is_none());
+
         press(&browser, "plan-undo").await;
         execute_by_keyboard(&browser, &name).await;
         wait_for_data(&client, &path, b"host=b\r\nport=10").await;
         wait_for_data(&client, &format!("{path}/child"), b"").await;
         close_plan_by_keyboard(&browser).await;
     }
+
     browser.close().await;
 }
 
@@ -178,6 +184,7 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     browser.type_keys("e").await;
     wait_for_focus(browser, TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
+
     browser.type_keys("0").await;
     browser.wait_for_text(DIFF, "port=10").await;
     client
@@ -192,6 +199,7 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     execute_by_keyboard(browser, "").await;
     wait_for_data(client, path, b"host=b\r\nport=10").await;
     browser.wait_until_gone(EDITOR).await;
+
     close_plan_by_keyboard(browser).await;
 }
 

@@ -23,6 +23,7 @@ async fn hold_response(browser: &Browser, url: &str, trigger: impl Future<Output
     );
     browser.script(&script).await;
     trigger.await;
+
     eventually("the response is held", TIMEOUT, async || {
         browser
             .script_as::<bool>("return !!window.deliver")
@@ -41,15 +42,18 @@ async fn deliver_response(browser: &Browser) {
 #[tokio::test]
 async fn old_data_does_not_replace_new_data() {
     const PANEL: &str = "[data-testid=node-panel]";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
+
     let write = async |data: &str| {
         _ = client
             .set_data("/late", data.as_bytes(), None)
             .await
             .unwrap()
     };
+
     zookeeper::put(&client, "/late", b"first value").await;
     open_screen(&browser, &fixture.console, "tree?path=/late").await;
     browser.wait_for_text(PANEL, "first value").await;
@@ -63,6 +67,7 @@ async fn old_data_does_not_replace_new_data() {
     short_pause().await;
     deliver_response(&browser).await;
     browser.click("edit-button").await;
+
     let text = browser
         .find_id("editor-text")
         .await
@@ -90,6 +95,7 @@ async fn recipe_is_removed_after_leaving_the_page() {
     browser.wait_for_text("h1", "Queues").await;
     deliver_response(&browser).await;
     browser.find_id("toast-lead").await;
+
     browser.close().await;
 }
 
@@ -101,6 +107,7 @@ async fn cancelled_release_ignores_a_late_step_up() {
     let browser = Browser::start().await;
     kazoo.hold_lock("worker", "/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/lock").await;
+
     let sign_in_is_old = tokio::time::sleep(Duration::from_secs(5));
     browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "the worker hangs").await;
@@ -115,6 +122,7 @@ async fn cancelled_release_ignores_a_late_step_up() {
     browser.wait_until_gone(PLAN_DIALOG).await;
     browser.clear_console_errors().await;
     deliver_response(&browser).await;
+
     assert_eq!(
         fixture
             .client()
@@ -131,12 +139,15 @@ async fn cancelled_release_ignores_a_late_step_up() {
 #[tokio::test]
 async fn older_audit_entries_load_after_a_filter_change() {
     const SCROLL_TO_END: &str = "document.querySelector('.t-audit').scrollTop = 1e6";
+
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
+
     // A page has 200 entries.
     for _ in 0..210 {
         assert_eq!(fixture.console.delete("/recipes/none").await.status, 404);
     }
+
     open_screen(&browser, &fixture.console, "audit").await;
     browser
         .wait_for_attribute(".t-audit", "aria-rowcount", "201")
@@ -153,5 +164,6 @@ async fn older_audit_entries_load_after_a_filter_change() {
     browser
         .wait_for_attribute(".t-audit", "aria-rowcount", "211")
         .await;
+
     browser.close().await;
 }

@@ -19,6 +19,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;
+
     for name in ["ann", "bob", "cid"] {
         kazoo.connect_client(name).await;
         for lock in [BUSY, CALM, FREE] {
@@ -27,6 +28,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
                 .await;
         }
     }
+
     let object = |name: &str, lock: &str| format!("{name}{lock}");
     kazoo
         .queue_up(
@@ -38,6 +40,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
     kazoo
         .queue_up(&observer, FREE, &[&object("cid", FREE)])
         .await;
+
     let busy = ["ann", "bob", "cid"].map(|name| object(name, BUSY));
     kazoo
         .queue_up(&observer, BUSY, &busy.each_ref().map(String::as_str))
@@ -46,6 +49,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
     // Sorted by blocked clients.
     wait_for_rows(&browser, "lock", &[BUSY, CALM, FREE]).await;
+
     for (lock, holder, waiters, next) in [
         (BUSY, "ann", "2", "bob"),
         (CALM, "bob", "1", "cid"),
@@ -56,6 +60,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
             browser.wait_for_exact_text(&cell, expected).await;
         }
     }
+
     assert!(
         browser
             .text(&row_selector("lock", BUSY))
@@ -63,6 +68,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
             .contains("kazoo"),
         "the recipe"
     );
+
     let wait = browser
         .text(&format!("{} .c-wait", row_selector("lock", FREE)))
         .await;
@@ -84,6 +90,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
         .wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", CALM)), "cid")
         .await;
     kazoo.release(&object("cid", FREE)).await.unwrap();
+
     let holder = format!("{} .c-holder", row_selector("lock", FREE));
     browser.wait_for_exact_text(&holder, "free").await;
     assert!(
@@ -103,9 +110,11 @@ async fn lock_list_is_live_filtered_and_sorted() {
 async fn lock_with_many_holders_can_show_them_all() {
     const HOLDERS: &str = "[data-testid=chain] .member-row:not(.more)";
     const MORE: &str = "[data-testid=chain] .more button";
+
     let fixture = FIXTURE.get().await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
+
     for number in 0..11 {
         let name = format!("reader-{number}");
         kazoo
@@ -113,6 +122,7 @@ async fn lock_with_many_holders_can_show_them_all() {
             .await;
         kazoo.hold(&name).await;
     }
+
     open_screen(&browser, &fixture.console, "lock?path=/many/readers").await;
     browser.wait_for_count(HOLDERS, 8).await;
     browser.wait_for_text(MORE, "3 more").await;
@@ -129,6 +139,7 @@ async fn sort_and_filter(browser: &Browser) {
     browser.click_selector(&segment(2)).await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     assert!(browser.location().await.contains("sort=held"));
+
     browser.reload().await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     browser
@@ -153,12 +164,14 @@ async fn measure_new_waiters(browser: &Browser, kazoo: &Peer, observer: &zookeep
     let count = format!("document.querySelector({cell:?})?.textContent ?? null");
     let stopwatch = browser.stopwatch(&count).await;
     kazoo.connect_client("crowd").await;
+
     let mut latencies = Vec::new();
     let mut known = zookeeper::wait_for_children(observer, BUSY, 3).await;
     for waiters in 3..3 + NEW_WAITERS {
         let name = format!("crowd-{waiters}");
         kazoo.create("crowd", &name, "Lock", BUSY, json!({})).await;
         kazoo.start_acquiring(&name).await;
+
         let members = zookeeper::wait_for_children(observer, BUSY, waiters + 1).await;
         let new = members.iter().find(|name| !known.contains(name)).unwrap();
         let created_at = observer
@@ -170,5 +183,6 @@ async fn measure_new_waiters(browser: &Browser, kazoo: &Peer, observer: &zookeep
         latencies.push(stopwatch.time_since(created_at, &waiters.to_string()).await);
         known = members;
     }
+
     assert_low_latency("time until a waiter is in the list of locks", latencies);
 }

@@ -52,10 +52,12 @@ async fn outage_replaces_every_claim_with_a_banner() {
     let browser = Browser::start().await;
     let console = &mut fixture.console;
     open_screen(&browser, console, "overview").await;
+
     for (screen, claim) in CLAIMS {
         navigate(&browser, console, screen).await;
         browser.wait_for_text("main", claim).await;
     }
+
     assert_eq!(browser.count(BANNER).await, 0);
 
     proxy.cut();
@@ -70,6 +72,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
             ],
         )
         .await;
+
     for (screen, _) in CLAIMS {
         navigate(&browser, console, screen).await;
         browser
@@ -84,6 +87,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
             .await;
         assert_no_claim(&browser, screen).await;
     }
+
     for (screen, title) in [
         ("audit", "Audit"),
         ("approvals", "Approvals"),
@@ -106,6 +110,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
         .wait_for_text(BANNER, "The console is unreachable")
         .await;
     assert_no_claim(&browser, "overview").await;
+
     // The browser logs each failed connection until the console is back.
     console.restart().await;
     wait_until_live(&browser).await;
@@ -120,6 +125,7 @@ async fn wrong_address_shows_its_cause() {
     browser
         .open(&console.url(&format!("/c/{CLUSTER}/overview")))
         .await;
+
     let banner = browser
         .wait_for_texts(
             BANNER,
@@ -127,6 +133,7 @@ async fn wrong_address_shows_its_cause() {
         )
         .await;
     assert!(!banner.contains("last known state"), "{banner}");
+
     check_appearance(&browser, "wrong-address").await;
 
     for (screen, _) in CLAIMS {
@@ -136,6 +143,7 @@ async fn wrong_address_shows_its_cause() {
             .await;
         assert_no_claim(&browser, screen).await;
     }
+
     browser.close().await;
 }
 

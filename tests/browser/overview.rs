@@ -29,6 +29,7 @@ async fn overview_shows_problems_first() {
                 .await;
         }
     }
+
     kazoo.hold("ann/app/index").await;
     kazoo.hold("bob/app/mail").await;
     kazoo.start_acquiring("ann/app/mail").await;
@@ -41,6 +42,7 @@ async fn overview_shows_problems_first() {
         0,
         "a single wait is not a deadlock"
     );
+
     kazoo.start_acquiring("bob/app/index").await;
     browser
         .wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"])
@@ -53,12 +55,15 @@ async fn overview_shows_problems_first() {
         .create("ann", "jobs", "Queue", "/app/jobs", json!({}))
         .await;
     kazoo.put("jobs", "work").await;
+
     let queue = "[data-testid=overview-queue][data-path='/app/jobs']";
     browser.wait_for_text(queue, "1").await;
     assert_numbers_are_labelled(&browser).await;
+
     let item = zookeeper::wait_for_children(&observer, "/app/jobs", 1)
         .await
         .remove(0);
+
     // A shortened path consists of several elements.
     let shows_item = |text: &str| text.split_whitespace().collect::<String>().contains(&item);
     browser
@@ -96,6 +101,7 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
             "Longest wait"
         ])
     );
+
     browser.set_width(390).await;
     let unlabelled = "return [...document.querySelectorAll('.summary td')].filter(cell =>
         cell.checkVisibility() && /^[0-9]/.test(cell.innerText.trim())

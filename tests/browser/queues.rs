@@ -29,14 +29,17 @@ async fn queue_list_is_live_filtered_and_sorted() {
 
     open_screen(&browser, &fixture.console, "queues?q=/queues/").await;
     wait_for_rows(&browser, "queue", &[OLD, DEEP]).await;
+
     for (queue, depth) in [(OLD, "1"), (DEEP, "3")] {
         let cell = format!("{} .c-depth", row_selector("queue", queue));
         browser.wait_for_exact_text(&cell, depth).await;
     }
+
     let consumers = browser
         .text(&format!("{} .c-consumers", row_selector("queue", DEEP)))
         .await;
     assert_eq!(consumers, "–", "the consumers of a plain queue are unknown");
+
     let age = format!("{} .c-oldest", row_selector("queue", OLD));
     let before = browser.text(&age).await;
     browser
@@ -50,6 +53,7 @@ async fn queue_list_is_live_filtered_and_sorted() {
         .await;
     wait_for_rows(&browser, "queue", &[DEEP, OLD]).await;
     assert!(browser.location().await.contains("sort=depth"));
+
     browser.fill("filter", "ues/ol").await;
     wait_for_rows(&browser, "queue", &[OLD]).await;
     browser.fill("filter", "/queues/").await;
@@ -66,15 +70,18 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     browser.find_id("queue-page").await;
     let names = zookeeper::wait_for_children(observer, DEEP, 3).await;
     wait_for_rows(browser, "item", &names).await;
+
     let first = browser
         .text(&format!("{} .c-preview", row_selector("item", &names[0])))
         .await;
     assert_eq!(first, "item 0");
     assert_eq!(kazoo.take(DEEP).await, "item 0");
+
     browser
         .wait_until_gone(&row_selector("item", &names[0]))
         .await;
     assert_eq!(row_paths(browser, "item").await, names[1..]);
+
     browser
         .wait_for_text("[data-testid=queue-page] .figures", "2")
         .await;
@@ -89,6 +96,7 @@ async fn measure_new_items(browser: &Browser, observer: &Client) {
             "document.querySelector({cell:?})?.firstElementChild.textContent ?? null"
         ))
         .await;
+
     let mut latencies = Vec::new();
     for depth in 3..3 + NEW_ITEMS {
         let (stat, _) = observer
@@ -101,5 +109,6 @@ async fn measure_new_items(browser: &Browser, observer: &Client) {
             .unwrap();
         latencies.push(stopwatch.time_since(stat.ctime, &depth.to_string()).await);
     }
+
     assert_low_latency("time until an item is in the list of queues", latencies);
 }

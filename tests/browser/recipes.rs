@@ -25,6 +25,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     ] {
         zookeeper::put(&client, path, b"").await;
     }
+
     for (path, data) in [
         ("/app/orders/a/who-0000000001", "ann"),
         ("/kafka/brokers/ids/7", "{}"),
@@ -35,6 +36,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
             .await
             .unwrap();
     }
+
     let config = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
     let console = Console::start_with_config(&zookeeper.connect(), config).await;
     console.wait_until_live(TIMEOUT).await;
@@ -42,11 +44,13 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     open_screen(&browser, &console, "overview").await;
     browser.type_keys("gr").await;
     browser.wait_for_exact_text("h1", "Recipes").await;
+
     let catalogue = browser
         .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
             !text.is_empty()
         })
         .await;
+
     let body: RecipesBody = console.get_json("/recipes").await;
     for known in &body.known {
         assert!(
@@ -54,6 +58,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
             "{known:?} is missing"
         );
     }
+
     // Recipes from the configuration cannot be changed here.
     let configured = recipe_row("ours");
     browser
@@ -67,16 +72,19 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     browser
         .wait_for_exact_text(MATCH_COUNT, "2 paths match")
         .await;
+
     let names_conflict =
         |text: &str| text.contains("The configuration already has a recipe named ours");
     browser
         .wait_until_text(".keep", "that the name exists", names_conflict)
         .await;
     assert!(!browser.is_enabled(SAVE_BUTTON).await);
+
     replace_text(&browser, "recipe-name", "orders").await;
     browser.wait_for_text("[data-testid=trial]", "ann").await;
     tab_to(&browser, SAVE_BUTTON).await;
     browser.press_key(Key::Enter).await;
+
     let orders = recipe_row("orders");
     browser.wait_for_text(&orders, "/app/orders/*").await;
     assert_eq!(
@@ -93,6 +101,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
             .to_string(),
         "declared.orders"
     );
+
     browser
         .wait_until_text(MATCH_COUNT, "an empty form", str::is_empty)
         .await;
@@ -117,6 +126,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     browser.press_key(Key::Enter).await;
     browser.wait_until_gone(&recipe_row("sales")).await;
     assert_eq!(saved_recipes(&console).await, []);
+
     // Deleting can be undone.
     browser.click("toast-lead").await;
     browser.find(&recipe_row("sales")).await;
@@ -128,6 +138,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         .await;
     browser.wait_until_gone(&recipe_row("sales")).await;
     assert_eq!(saved_recipes(&console).await, []);
+
     browser.reload().await;
     wait_until_live(&browser).await;
     browser.find(&configured).await;
@@ -146,6 +157,7 @@ async fn declare_likely_lock(browser: &Browser, console: &Console) {
     browser.wait_until_enabled(SAVE_BUTTON, true).await;
     browser.click("recipe-keep").await;
     browser.find(&recipe_row("locks")).await;
+
     assert_eq!(
         console
             .lock("/app/locks")
@@ -173,6 +185,7 @@ async fn change_recipe(browser: &Browser, console: &Console, orders: &str) {
         tab_to(browser, SAVE_BUTTON).await;
         browser.press_key(Key::Enter).await;
         browser.wait_for_text(&recipe_row(name), path).await;
+
         assert_eq!(
             saved_recipes(console).await,
             [(name.to_owned(), path.to_owned())]

@@ -35,6 +35,7 @@ async fn released_lock_passes_to_next_waiter() {
     browser.wait_for_text(HOLDER, "ann").await;
     browser.wait_for_texts(WAITER, &["bob", "next"]).await;
     assert_eq!(browser.count(WAITER).await, 2);
+
     let holder = browser.attribute(HOLDER, "data-path").await.unwrap();
 
     browser.click_selector(RELEASE_BUTTON).await;
@@ -49,6 +50,7 @@ async fn released_lock_passes_to_next_waiter() {
         "reason and confirmation are missing"
     );
     assert_dialog_fits_screen(&browser).await;
+
     browser.fill("plan-confirm", "lock").await;
     browser
         .wait_for_exact_text(MISSING, "Enter a reason.")
@@ -57,11 +59,13 @@ async fn released_lock_passes_to_next_waiter() {
         .fill("plan-reason", "stuck since the deployment")
         .await;
     browser.wait_until_enabled(EXECUTE, true).await;
+
     for wrong in ["yes", "lock2", "loc"] {
         browser.fill("plan-confirm", wrong).await;
         browser.wait_until_enabled(EXECUTE, false).await;
         browser.wait_for_text(MISSING, "not lock").await;
     }
+
     // Nothing was done.
     zookeeper::wait_for_children(&observer, LOCK, 3).await;
 
@@ -77,12 +81,14 @@ async fn released_lock_passes_to_next_waiter() {
         observer.check_stat(&holder).await.unwrap().is_none(),
         "the holder's znode is gone"
     );
+
     zookeeper::wait_for_children(&observer, LOCK, 2).await;
     let (marker, _) = observer
         .get_data(&format!("/zooscope/ops/{audit}"))
         .await
         .unwrap();
     assert_eq!(marker, b"committed");
+
     browser
         .wait_for_text(OUTCOME, "bob now holds the lock.")
         .await;
@@ -112,12 +118,14 @@ async fn assert_dialog_fits_screen(browser: &Browser) {
              const at = document.elementFromPoint(part.x + part.width / 2, part.y + part.height / 2); \
              return part.top >= 0 && part.bottom <= innerHeight && at.closest('[data-testid={part}]') !== null"
         );
+
         assert_eq!(
             browser.script(&script).await,
             json!(true),
             "{part} is visible"
         );
     }
+
     let overflow = "const read = document.querySelector('.sheet-read'); return read.scrollHeight - read.clientHeight";
     assert_eq!(
         browser.script(overflow).await,
@@ -137,9 +145,11 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     kazoo.release("bob").await.unwrap();
     browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await, "the plan has changed");
+
     browser
         .wait_for_attribute("[data-testid=plan-details]", "open", "true")
         .await;
+
     // The browser logs the refusal of the old plan.
     short_pause().await;
     browser.clear_console_errors().await;
@@ -149,6 +159,7 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     browser.wait_for_text(PLAN_DIALOG, "Holds now\ncid").await;
     browser.wait_until_gone(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
+
     close_plan(browser).await;
     assert_eq!(
         kazoo.report().await.get("cid").unwrap().state,
@@ -159,9 +170,11 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
 /// Releases a lock of another library from the list.
 async fn release_from_list(browser: &Browser, connect: &str) {
     const OTHER: &str = "/release/other";
+
     let first = zookeeper::client(connect).await;
     let second = zookeeper::client(connect).await;
     zookeeper::put(&first, OTHER, b"").await;
+
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator(OTHER, "lock-").unwrap();
     let holder = first.lock(prefix(), b"one", options()).await.unwrap();
@@ -174,12 +187,14 @@ async fn release_from_list(browser: &Browser, connect: &str) {
     browser
         .click_selector("[data-testid=lock-page] [data-key=Escape]")
         .await;
+
     let lock = row_selector("lock", OTHER);
     browser.wait_for_texts(&lock, &["one", "two"]).await;
     browser
         .click_selector(&format!("{lock} [data-testid=release-button]"))
         .await;
     confirm_plan(browser, "the holder hangs", "other").await;
+
     let acquired = waiting.await.unwrap().unwrap();
     assert_ne!(acquired, holder.lock_path());
     browser.click("plan-close").await;

@@ -39,6 +39,7 @@ async fn revocable_holder_releases_on_request() {
     let observer = fixture.client().await;
     let lock = "/remedies/listens";
     let mut sessions = Vec::new();
+
     for (name, options) in [
         (
             "listener",
@@ -52,6 +53,7 @@ async fn revocable_holder_releases_on_request() {
                 .await,
         );
     }
+
     curator
         .queue_up(&observer, lock, &["listener", "plain"])
         .await;
@@ -60,12 +62,14 @@ async fn revocable_holder_releases_on_request() {
     browser
         .wait_for_attribute(REVOKE, "data-offered", "true")
         .await;
+
     let remedies = browser.attributes("[data-testid=rung]", "data-deed").await;
     assert_eq!(
         remedies,
         ["revoke", "stop", "release"],
         "safest option first"
     );
+
     let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
     assert!(stop.contains(&sessions[0]), "the client's session: {stop}");
     assert_eq!(
@@ -84,12 +88,14 @@ async fn revocable_holder_releases_on_request() {
     let revoke_button = format!("{REVOKE} [data-testid=revoke-button]");
     tab_to(&browser, &revoke_button).await;
     browser.press_key(Key::Enter).await;
+
     let plan = plan_text(&browser).await;
     assert!(
         plan.contains("Ask the holder to release")
             && plan.contains("which decides when to release the lock"),
         "{plan}"
     );
+
     check_appearance(&browser, "sheet-ask").await;
     confirm_plan(&browser, "the nightly job must run", "listens").await;
     browser.wait_for_attribute(GONE, "data-gone", "true").await;
@@ -101,6 +107,7 @@ async fn revocable_holder_releases_on_request() {
     browser
         .wait_for_attribute(REVOKE, "data-offered", "false")
         .await;
+
     let reason = browser.wait_for_text(REVOKE, "has data").await;
     assert!(!browser.is_enabled(&revoke_button).await, "{reason}");
     let release_text = browser.text(RELEASE).await;
@@ -108,6 +115,7 @@ async fn revocable_holder_releases_on_request() {
     browser
         .click_selector(&format!("{RELEASE} [data-testid=rung-release-button]"))
         .await;
+
     let plan = plan_text(&browser).await;
     for text in [&release_text, &plan] {
         assert!(
@@ -115,6 +123,7 @@ async fn revocable_holder_releases_on_request() {
             "effects on the old holder: {text}"
         );
     }
+
     confirm_plan(&browser, "nobody answers", "listens").await;
     assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
     browser.click("plan-close").await;
@@ -131,17 +140,20 @@ async fn evict_releases_all_but_excluded_locks() {
     let observer = fixture.client().await;
     let session = curator.connect_client("holder").await;
     let paths = ["/remedies/one", "/remedies/two", "/remedies/odd"];
+
     for path in paths {
         curator
             .create("holder", path, "InterProcessMutex", path, json!({}))
             .await;
         curator.hold(path).await;
     }
+
     curator
         .create_client("waiter", "InterProcessMutex", paths[0], json!({}))
         .await;
     curator.start_acquiring("waiter").await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
+
     // Curator sorts it first, so nobody would acquire the lock after a release.
     zookeeper::put(&observer, "/remedies/odd/0", b"").await;
 
@@ -150,24 +162,29 @@ async fn evict_releases_all_but_excluded_locks() {
         .wait_for_count("[data-testid=session-holds]", 3)
         .await;
     browser.click("evict-button").await;
+
     let left = "[data-testid=plan-excluded]";
     let reason = browser.wait_for_text(left, "delete it first").await;
     assert!(reason.starts_with("/remedies/odd/"), "{reason}");
+
     let deleted = browser
         .attributes("[data-testid=plan-znode]", "data-path")
         .await;
     assert_eq!(deleted.len(), 2, "{deleted:?}");
+
     for path in &paths[..2] {
         assert!(
             deleted.iter().any(|znode| znode.starts_with(path)),
             "{path} in {deleted:?}"
         );
     }
+
     let plan = browser.text(PLAN_DIALOG).await;
     assert!(
         plan.contains(&session) && plan.contains("At /remedies/one"),
         "{plan}"
     );
+
     check_appearance(&browser, "sheet-evict").await;
 
     // A lock acquired during the review makes a new review necessary.
@@ -180,9 +197,11 @@ async fn evict_releases_all_but_excluded_locks() {
             json!({}),
         )
         .await;
+
     curator.hold("late").await;
     browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
+
     browser
         .wait_for_text("[data-testid=plan-znode].differs", "/remedies/late/")
         .await;
@@ -193,6 +212,7 @@ async fn evict_releases_all_but_excluded_locks() {
     for (path, left) in [(paths[1], 0), ("/remedies/late", 0), (paths[2], 2)] {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
+
     browser.click("plan-close").await;
     browser
         .wait_for_attributes("[data-testid=session-holds]", "data-path", &[paths[2]])
@@ -206,15 +226,18 @@ async fn stuck_lock_is_cured_from_its_finding() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let lock = "/remedies/readers";
+
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.client().await;
     zookeeper::put(&reader, lock, b"").await;
+
     let prefix = format!("{lock}/{}__rlock__", "5e".repeat(16));
     create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &prefix, b"old reader").await;
     kazoo
         .create_client("writer", "WriteLock", lock, json!({}))
         .await;
     kazoo.start_acquiring("writer").await;
+
     let members = zookeeper::wait_for_children(&reader, lock, 2).await;
     let writer = members
         .iter()
@@ -248,6 +271,7 @@ async fn stuck_lock_is_cured_from_its_finding() {
         .wait_for_texts(PLAN_DIALOG, &["old reader", writer])
         .await;
     confirm_plan(&browser, "an old kazoo", "readers").await;
+
     let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");
     browser.click("plan-close").await;

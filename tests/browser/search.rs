@@ -39,12 +39,14 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
                 .concat(),
         )
         .await;
+
     wait_for_rows(&browser, "search", &["/config/billing", "/config/importer"]).await;
     assert_eq!(browser.location().await, "/c/test/search?q=MAX_BATCH");
     assert_eq!(
         browser.text("[data-testid=search-row] mark").await,
         "max_batch"
     );
+
     check_appearance(&browser, "search").await;
 
     wait_for_focus(&browser, "[data-testid=filter]").await;
@@ -58,6 +60,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     browser
         .wait_for_text("[data-testid=node-panel]", "50")
         .await;
+
     assert_eq!(
         browser.location().await,
         "/c/test/tree?path=/config/importer"
@@ -77,6 +80,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
             text.starts_with("100 matches")
         })
         .await;
+
     tab_to(&browser, "[data-testid=search-on]").await;
     browser.press_key(Key::Enter).await;
     browser
@@ -102,6 +106,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
 
     browser.fill("filter", "size:many").await;
     browser.wait_for_text(ERROR, "character 1").await;
+
     // The browser logs the refused request.
     browser.clear_console_errors().await;
     browser.close().await;

@@ -29,6 +29,7 @@ async fn assert_no_leak(
         log.push_str(&line.message);
         log.push('\n');
     }
+
     let stored = browser.stored_data().await;
     for (name, secret) in secrets {
         assert!(
@@ -39,6 +40,7 @@ async fn assert_no_leak(
             !log.contains(secret.as_str()),
             "{what}: {name} was logged: {log}"
         );
+
         for event in events.iter() {
             let method = event["method"].as_str().unwrap_or_default();
             let params = &event["params"];
@@ -46,13 +48,16 @@ async fn assert_no_leak(
             for key in ["url", "documentURL"] {
                 exposed.push((key, params[key].to_string()));
             }
+
             exposed.push(("a Referer", header_values(event, "referer").concat()));
             let sent = &params["request"]["postData"];
+
             let signs_in = params["request"]["url"].as_str().is_some_and(|url| {
                 ["/api/v1/login", "/api/v1/session/step-up"]
                     .iter()
                     .any(|path| url.ends_with(path))
             });
+
             if !(signs_in && *name == "the password") {
                 exposed.push(("a body", sent.to_string()));
             }
@@ -60,6 +65,7 @@ async fn assert_no_leak(
             {
                 exposed.push(("a frame", params["response"]["payloadData"].to_string()));
             }
+
             for (source, text) in exposed {
                 assert!(
                     !text.contains(secret.as_str()),
@@ -95,6 +101,7 @@ async fn browser_keeps_no_secrets() {
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/pay/lock").await;
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
+
     let mut events = Vec::new();
     let mut log = String::new();
     let wrong = "wr0ng-pa55word-canary";
@@ -114,6 +121,7 @@ async fn browser_keeps_no_secrets() {
             text.len() > 10
         })
         .await;
+
     assert_no_leak(
         &browser,
         &mut events,
@@ -122,6 +130,7 @@ async fn browser_keeps_no_secrets() {
         "a wrong password",
     )
     .await;
+
     browser.reload().await;
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
@@ -141,6 +150,7 @@ async fn browser_keeps_no_secrets() {
         .await;
     secrets.push(session_id(&browser).await);
     assert_ne!(secrets[2], secrets[3], "the session id has changed");
+
     browser.click("plan-close").await;
     browser.wait_until_gone(PLAN_DIALOG).await;
     browser.click("person").await;
@@ -150,6 +160,7 @@ async fn browser_keeps_no_secrets() {
     browser
         .wait_until_gone("[data-testid=sign-ins-dialog]")
         .await;
+
     for screen in ["audit", "events", "approvals", "overview"] {
         browser
             .open(&fixture.console.url(&format!("/c/test/{screen}")))
@@ -166,6 +177,7 @@ async fn browser_keeps_no_secrets() {
         browser.client().get_all_cookies().await.unwrap().is_empty(),
         "no cookies are left"
     );
+
     // The back button shows nothing either. The old form is removed, so that only the next page can match.
     browser
         .script("document.querySelector('form').remove(); history.back()")
@@ -184,11 +196,13 @@ fn assert_traffic_was_recorded(events: &[Value]) {
             .to_string()
             .contains(PASSWORD)
     });
+
     assert!(sent, "the sign-in request was recorded");
     let has_cookie = events.iter().any(|event| {
         event["method"] == "Network.responseReceivedExtraInfo"
             && event["params"]["headers"].to_string().contains("zooscope-")
     });
+
     assert!(has_cookie, "the response with the cookie was recorded");
     assert!(
         events
@@ -216,6 +230,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         browser
             .open(&format!("{base}/login?back=/c/test/locks"))
             .await;
+
         let href = browser
             .find("[data-testid=sign-in-provider]")
             .await
@@ -223,11 +238,13 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
             .await
             .unwrap()
             .unwrap();
+
         // The test's provider has no sign-in page, so the test follows the redirects itself.
         let start = format!(
             "fetch({href:?}, {{redirect: 'manual'}}).then(response => done(response.type))"
         );
         assert_eq!(browser.async_script(&start).await, "opaqueredirect");
+
         let location = provider_redirect(&browser).await;
         let request = harness::idp::AuthorizationRequest::parse(&location);
         let code = idp.issue_code(
@@ -235,16 +252,19 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
             Some(&idp.claims(&request, "sub-1", groups)),
             signature,
         );
+
         let state = request.get("state").to_owned();
         browser
             .open(&format!("{base}/oidc/callback?code={code}&state={state}"))
             .await;
+
         vec![
             ("the code", code),
             ("the state", state),
             ("the nonce", request.get("nonce").to_owned()),
         ]
     };
+
     for (groups, signature, reason, expected) in [
         (
             vec!["nobody"],
@@ -267,6 +287,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         assert_eq!(browser.location().await, format!("/login?why={reason}"));
         browser.find("[data-testid=sign-in-provider]").await;
     }
+
     browser
         .open(&format!("{base}/oidc/callback?code=x&state=y"))
         .await;
@@ -277,6 +298,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         .open(&format!("{base}/login?why=%3Cb%3Ecall+0800%3C/b%3E"))
         .await;
     browser.find("[data-testid=sign-in-provider]").await;
+
     assert_eq!(
         browser.count("[data-testid=sign-in-why]").await,
         0,
@@ -287,6 +309,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     browser.clear_console_errors().await;
     let mut secrets = sign_in_with(&["zk"], TokenSignature::Rsa).await;
     assert_eq!(browser.location().await, "/c/test/locks");
+
     secrets.push(session_id(&browser).await);
     let stored = browser.stored_data().await;
     let lines = browser.console_lines().await;
@@ -295,6 +318,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
             secret.len() < 8 || !stored.contains(secret.as_str()),
             "{name} is stored: {stored}"
         );
+
         assert!(
             secret.len() < 8
                 || lines
@@ -303,6 +327,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
             "{name}"
         );
     }
+
     let events = browser.network_events().await;
     let referers: String = events
         .iter()
@@ -327,6 +352,7 @@ async fn provider_redirect(browser: &Browser) -> String {
             .rfind(|location| location.contains("/authorize?"))
             .ok_or(())
     };
+
     browser
         .wait_for("the console redirects to the provider", last_location)
         .await

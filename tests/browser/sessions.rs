@@ -20,6 +20,7 @@ async fn session_is_found_opened_and_updated() {
     let observer = fixture.client().await;
     let session = kazoo.connect_client("sessions-ann").await;
     kazoo.connect_client("sessions-bob").await;
+
     for (client, name, lock) in [
         ("sessions-ann", "holder", LOCK),
         ("sessions-bob", "other holder", OTHER),
@@ -27,10 +28,12 @@ async fn session_is_found_opened_and_updated() {
     ] {
         kazoo.create(client, name, "Lock", lock, json!({})).await;
     }
+
     kazoo.queue_up(&observer, LOCK, &["holder"]).await;
     kazoo
         .queue_up(&observer, OTHER, &["other holder", "waiter"])
         .await;
+
     let body = eventually(
         "the session holds one lock and waits for another",
         TIMEOUT,
@@ -46,6 +49,7 @@ async fn session_is_found_opened_and_updated() {
         },
     )
     .await;
+
     assert_eq!(
         (body.holds[0].as_str(), body.waits[0].as_str()),
         (LOCK, OTHER)
@@ -59,6 +63,7 @@ async fn session_is_found_opened_and_updated() {
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys(&session).await;
+
     let row = format!("[data-testid=session-row][data-session='{session}']");
     browser.wait_for_count("[data-testid=session-row]", 1).await;
     let client = body.client_info.client.clone().unwrap_or_default();
@@ -68,15 +73,18 @@ async fn session_is_found_opened_and_updated() {
         "{shown}"
     );
     assert!(shown.contains(&client), "{shown}");
+
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row).await;
     browser.press_key(Key::Enter).await;
+
     let page = format!("[data-testid=session-page][data-session='{session}']");
     let detail: ClientSessionDetail = fixture
         .console
         .get_json(&format!("/clusters/test/sessions/at?session={session}"))
         .await;
+
     let text = browser
         .wait_until_text(&page, "all its znodes", |text| {
             // A shortened path consists of several elements.
@@ -87,10 +95,12 @@ async fn session_is_found_opened_and_updated() {
                 .all(|path| text.contains(path.as_str()))
         })
         .await;
+
     assert_eq!(detail.ephemerals.len(), 2);
     for source in &detail.sources {
         assert!(text.contains(&source.server), "the source: {text}");
     }
+
     for (list, lock) in [("session-holds", LOCK), ("session-waits", OTHER)] {
         let locks = browser
             .attributes(&format!("{page} [data-testid={list}]"), "data-path")

@@ -22,11 +22,13 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
     let url = "/c/test/locks?q=b%C3%BCro%20%26%20co&sort=held";
     browser.open(&fixture.console.url(url)).await;
     browser.find_id("sign-in-user").await;
+
     let page = browser.text("body").await;
     assert!(
         !page.contains(env!("CARGO_PKG_VERSION")) && !page.contains("vic"),
         "the page reveals nothing: {page}"
     );
+
     for (field, hint) in [
         ("sign-in-user", "username"),
         ("sign-in-password", "current-password"),
@@ -63,16 +65,19 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
                 }
             })
             .await;
+
         if user == "ann" {
             check_appearance(&browser, "sign-in").await;
         }
         browser.reload().await;
     }
+
     assert_eq!(messages[0], messages[1]);
 
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, url);
+
     browser.wait_for_text("[data-testid=person]", "ann").await;
 
     browser.click("person").await;
@@ -90,6 +95,7 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     let fixture = start_with_users("").await;
     let browser = Browser::start().await;
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
+
     // Signed out in another window.
     let logout = fixture.console.url("/api/v1/logout");
     browser
@@ -111,11 +117,13 @@ async fn viewer_buttons_explain_missing_permission() {
     let browser = Browser::start().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
     open_as(&browser, &fixture.console, "vic", "locks").await;
+
     let lock = row_selector("lock", "/app/locks/billing");
     browser.wait_for_text(&lock, "billing").await;
     browser.click_selector(&lock).await;
     browser.find(RELEASE_BUTTON).await;
     browser.wait_until_enabled(RELEASE_BUTTON, false).await;
+
     let reason = browser
         .attribute(RELEASE_BUTTON, "aria-description")
         .await
@@ -137,6 +145,7 @@ async fn viewer_buttons_explain_missing_permission() {
         Some("red")
     );
     assert_eq!(browser.count(&format!("{label} svg")).await, 1);
+
     browser.set_width(SCREEN_WIDTHS[1]).await;
     browser.click("person").await;
     browser
@@ -151,6 +160,7 @@ async fn viewer_buttons_explain_missing_permission() {
         "the page scrolls sideways"
     );
     browser.screenshot("person-390").await;
+
     browser.close().await;
 }
 
@@ -161,6 +171,7 @@ async fn freeze_disables_actions_for_all_users() {
     let ann = Browser::start().await;
     let bob = Browser::start().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
+
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
         open_as(
             browser,
@@ -178,8 +189,10 @@ async fn freeze_disables_actions_for_all_users() {
         !ann.is_enabled("[data-testid=freeze-execute]").await,
         "a reason is needed"
     );
+
     ann.fill("freeze-reason", "two people at once").await;
     ann.click("freeze-execute").await;
+
     for browser in [&ann, &bob] {
         let banner = browser.wait_for_text(FROZEN, "two people at once").await;
         assert!(banner.contains("ann"), "{banner}");
@@ -190,12 +203,15 @@ async fn freeze_disables_actions_for_all_users() {
             .unwrap_or_default();
         assert!(reason.contains("two people at once"), "{reason}");
     }
+
     check_appearance(&ann, "frozen").await;
     // Operators may freeze, only administrators may unfreeze.
     assert!(!ann.is_enabled("[data-testid=thaw-button]").await);
+
     bob.click("thaw-button").await;
     bob.fill("freeze-reason", "it is over").await;
     bob.click("freeze-execute").await;
+
     for browser in [&ann, &bob] {
         browser.wait_until_gone(FROZEN).await;
         browser.wait_until_enabled(RELEASE_BUTTON, true).await;
@@ -213,6 +229,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/pay/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
+
     let signed_in = std::time::Instant::now();
     browser.click_selector(RELEASE_BUTTON).await;
     browser
@@ -220,10 +237,12 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
         .await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_for_text(PLAN_DIALOG, "Enter a ticket.").await;
+
     let hint = browser
         .attribute("[data-testid=plan-ticket]", "placeholder")
         .await;
     assert_eq!(hint.as_deref(), Some("INC-*"));
+
     browser.fill("plan-ticket", "CHG-1").await;
     browser.click("plan-execute").await;
     browser
@@ -243,6 +262,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
             text.len() > 10
         })
         .await;
+
     browser.screenshot("sheet-prove").await;
     // Nothing was done.
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
@@ -254,6 +274,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     short_pause().await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
+
     let audit = fixture
         .console
         .sign_in("bob")
@@ -273,10 +294,12 @@ async fn user_ends_own_sessions_elsewhere() {
     for browser in [&first, &second] {
         open_as(browser, &fixture.console, "ann", "locks").await;
     }
+
     first.click("person").await;
     first.click("sign-ins-button").await;
     let rows = "[data-testid=sign-in-row]";
     first.find(rows).await;
+
     let current = first.attributes(rows, "data-current").await;
     assert_eq!(
         current.iter().filter(|current| *current == "true").count(),
@@ -284,6 +307,7 @@ async fn user_ends_own_sessions_elsewhere() {
         "{current:?}"
     );
     assert_eq!(current.len(), 2);
+
     let current_row = first.text(&format!("{rows}[data-current=true]")).await;
     assert!(
         current_row.contains("this browser")
@@ -291,6 +315,7 @@ async fn user_ends_own_sessions_elsewhere() {
             && current_row.contains("Chrome"),
         "{current_row}"
     );
+
     check_appearance(&first, "sign-ins").await;
 
     first

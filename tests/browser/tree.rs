@@ -32,17 +32,20 @@ async fn tree_shows_large_directory_and_html_as_text() {
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::create_children(&client, "/big", "n", CHILDREN, b"").await;
     zookeeper::put(&client, "/tree/one/two", b"{\"is\": \"JSON\"}").await;
+
     let console = Console::start_live(&zookeeper.connect()).await;
 
     open_screen(&browser, &console, "tree").await;
     browser
         .wait_for_text(&row_selector("tree", "/big"), "100\u{202f}000")
         .await;
+
     let rows = row_paths(&browser, "tree").await;
     assert!(
         !rows.contains(&"/tree/one".to_owned()),
         "closed directories are not loaded"
     );
+
     check_changes(&browser, &client).await;
     check_decoded_item(&browser, &client).await;
     check_html_is_text(&browser, &client).await;
@@ -63,6 +66,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
             .await
             .ends_with("/tree?path=/tree/one/two")
     );
+
     client
         .set_data("/tree/one/two", b"other data", None)
         .await
@@ -83,6 +87,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
         let (stat, _) = client.create(&path, b"", &PERSISTENT).await.unwrap();
         latencies.push(stopwatch.time_since(stat.ctime, &path).await);
     }
+
     assert_low_latency("time until a znode is in the tree", latencies);
     toggle(browser, "/tree").await;
     browser
@@ -107,6 +112,7 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
     browser.wait_for_text(PANEL, "\"to\": \"ana\"").await;
     browser.click("framing").await;
     browser.wait_for_text(PANEL, "00 01 00 01 01").await;
+
     toggle(browser, "/workers").await;
 }
 
@@ -115,6 +121,7 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     let data = "<script>window.harmed=1</script><img src=x onerror=\"window.harmed=1\">";
     zookeeper::put(client, &format!("/html/{name}"), data.as_bytes()).await;
     toggle(browser, "/html").await;
+
     let row = format!("{ROWS}[data-path^='/html/']");
     browser.wait_for_text(&row, name).await;
     browser.click_selector(&row).await;
@@ -135,10 +142,12 @@ async fn check_large_directory(browser: &Browser) {
     browser.find(&row_selector("tree", "/big/n000000")).await;
     let rows = browser.count(ROWS).await;
     assert!(rows < 200, "{rows} rows in the page");
+
     let size = browser
         .attribute(&row_selector("tree", "/big/n000000"), "aria-setsize")
         .await;
     assert_eq!(size.as_deref(), Some("100000"));
+
     for (fraction, what) in [
         (1.0, "the end"),
         (0.5, "the middle"),
@@ -148,6 +157,7 @@ async fn check_large_directory(browser: &Browser) {
             "const rows = document.querySelector('.rows.t-tree'); rows.scrollTop = rows.scrollHeight * {fraction}"
         );
         browser.script(&scroll).await;
+
         let thousands = (fraction * CHILDREN as f64) as usize / 1_000;
         browser
             .wait_for(&format!("the rows at {what}"), async || {
@@ -157,6 +167,7 @@ async fn check_large_directory(browser: &Browser) {
                         .and_then(|number| number.parse::<usize>().ok());
                     number.is_some_and(|number| (number + 500) / 1_000 == thousands)
                 };
+
                 let rows = row_paths(browser, "tree").await;
                 if rows.len() < 200 && rows.iter().any(is_near) {
                     Ok(())
@@ -165,6 +176,7 @@ async fn check_large_directory(browser: &Browser) {
                 }
             })
             .await;
+
         if what == "the end" {
             browser.find(&row_selector("tree", "/big/n099999")).await;
         }
@@ -178,6 +190,7 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/wide", "n", 20_000, b"").await;
     fixture.console.wait_for_znode("/wide/n019999").await;
+
     let linked = row_selector("tree", "/wide/n015000");
     open_screen(&browser, &fixture.console, "tree?path=/wide/n015000").await;
     wait_for_focus(&browser, &linked).await;
@@ -190,6 +203,7 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
         Ok(()),
         "the row stays focused when rows are added"
     );
+
     // Leptos moves the DOM nodes of the rows if they shift by more than one position.
     zookeeper::create_children(&client, "/wide", "b", 3, b"").await;
     browser
@@ -221,6 +235,7 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
     zookeeper::create_children(&client, "/far", "n", 2_000, b"").await;
     zookeeper::put(&client, "/far/n001000/child", b"").await;
     fixture.console.wait_for_znode("/far/n001000/child").await;
+
     let follow_link = async |path: &str| {
         open_screen(&browser, &fixture.console, "tree").await;
         browser.script(DELAY_REQUESTS).await;
@@ -229,6 +244,7 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
         );
         browser.script(&link).await;
     };
+
     for path in ["/far/n001500", "/far/n001000/child"] {
         follow_link(path).await;
         wait_for_focus(&browser, &row_selector("tree", path)).await;
@@ -265,6 +281,7 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
     ] {
         zookeeper::put(&client, &format!("/values/{name}"), data.as_bytes()).await;
     }
+
     fixture.console.wait_for_znode("/values/mail/x").await;
     open_screen(&browser, &fixture.console, "tree?path=/values").await;
     wait_for_rows(
@@ -273,6 +290,7 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         &["/values/billing", "/values/importer", "/values/mail"],
     )
     .await;
+
     let billing = row_selector("child", "/values/billing");
     browser.wait_for_text(&billing, "{\"max\": 500}").await;
     client
@@ -307,6 +325,7 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         browser.count(&row_selector("tree", "/values/mail")).await,
         0
     );
+
     browser.click_selector(&row_selector("tree", "/")).await;
     browser.find(&row_selector("tree", "/values/mail")).await;
     assert!(!browser.location().await.contains("q="));

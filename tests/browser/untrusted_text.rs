@@ -68,6 +68,7 @@ async fn scroll_through(browser: &Browser, what: &str) -> usize {
         wait_for_drawing(browser).await;
         assert_harmless(browser, what).await;
         seen.extend(browser.attributes("[data-path]", "data-path").await);
+
         let scroll_down = "const list = [...document.querySelectorAll('main *')].filter(element =>
                 element.scrollHeight > element.clientHeight + 2 && ['auto', 'scroll'].includes(getComputedStyle(element).overflowY))
                 .sort((a, b) => b.scrollHeight - a.scrollHeight)[0];
@@ -92,6 +93,7 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
         .filter(|text| !text.contains('/') && root.child(text).is_ok())
         .cloned()
         .collect();
+
     for directory in [
         "/hostile",
         "/hostile/tree",
@@ -100,6 +102,7 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
     ] {
         client.mkdir(directory, &PERSISTENT).await.unwrap();
     }
+
     for (index, text) in texts.iter().enumerate() {
         let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
         let acls = [
@@ -107,6 +110,7 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
             Acl::new(Permission::READ, id),
         ];
         let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
+
         client
             .create(
                 &format!("/hostile/data/n{index:03}"),
@@ -116,6 +120,7 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
             .await
             .unwrap();
     }
+
     for (index, name) in names.iter().enumerate() {
         client
             .create(
@@ -125,15 +130,18 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
             )
             .await
             .unwrap();
+
         let lock = format!("/hostile/locks/{name}");
         client.create(&lock, b"", &PERSISTENT).await.unwrap();
         let identity = &texts[index % texts.len()];
         let contender = format!("{lock}/{index:032x}__lock__0000000000");
+
         client
             .create(&contender, identity.as_bytes(), &EPHEMERAL)
             .await
             .unwrap();
     }
+
     names
 }
 
@@ -144,6 +152,7 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     let client = fixture.client().await;
     let names = create_untrusted_znodes(&client).await;
     assert!(names.len() > 120, "{} usable as names", names.len());
+
     write_untrusted_reasons(&fixture.console).await;
 
     browser.record_csp_violations().await;
@@ -153,6 +162,7 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     browser
         .find("[data-testid=tree-row][data-path^='/hostile/tree/']")
         .await;
+
     let seen = scroll_through(&browser, "the tree").await;
     assert!(
         seen > names.len(),
@@ -167,6 +177,7 @@ async fn untrusted_text_is_harmless_on_every_screen() {
             &format!("/c/test/tree?path={}", encode_query(&path)),
         )
         .await;
+
         let name = format!("n{index:03}");
         browser.wait_for_text(".crumbs", &name).await;
         browser
@@ -174,16 +185,19 @@ async fn untrusted_text_is_harmless_on_every_screen() {
             .await;
         assert_harmless(&browser, &format!("{path}: {text:?}")).await;
     }
+
     for name in &names {
         let path = encode_query(&format!("/hostile/tree/{name}"));
         navigate(&browser, &format!("/c/test/tree?path={path}")).await;
         wait_for_drawing(&browser).await;
         assert_harmless(&browser, &format!("the znode {name:?}")).await;
     }
+
     for (index, name) in names.iter().enumerate() {
         open_lock(&browser, index, name).await;
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
     }
+
     let screens = "locks overview events sessions waits findings queues recipes approvals audit";
     for screen in screens.split(' ') {
         open_screen(&browser, &fixture.console, screen).await;
@@ -194,6 +208,7 @@ async fn untrusted_text_is_harmless_on_every_screen() {
             "{seen} locks were checked"
         );
     }
+
     check_dialogs(&browser, &fixture, &names).await;
     check_prototype_names(&browser).await;
     browser.close().await;
@@ -224,12 +239,14 @@ async fn write_untrusted_reasons(console: &Console) {
     let texts = untrusted_strings();
     let reasons: Vec<&String> = texts.iter().filter(is_valid_reason).collect();
     assert!(reasons.len() > 150);
+
     for (index, reason) in reasons.iter().enumerate() {
         let reply = bob
             .post("/freeze", &json!({"on": index % 2 == 0, "reason": reason}))
             .await;
         assert_eq!(reply.status, 200, "{reason:?}: {}", reply.text);
     }
+
     bob.post(
         "/freeze",
         &json!({"on": true, "reason": "<b data-evil>x</b>\u{202e}pots"}),
@@ -245,6 +262,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
             .status,
         200
     );
+
     open_screen(browser, &fixture.console, "locks").await;
     for (index, name) in names.iter().enumerate().step_by(7) {
         open_lock(browser, index, name).await;
@@ -254,6 +272,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
         assert_harmless(browser, &format!("the plan for {name:?}")).await;
         close_plan(browser).await;
     }
+
     // The user agent, in the user's list of sessions.
     let other = fixture
         .console
@@ -263,6 +282,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
         .header("user-agent", "<b data-evil>x</b>")
         .json(&json!({"user": "bob", "password": harness::user::PASSWORD}));
     assert_eq!(fixture.console.send(other).await.status, 200);
+
     open_screen(browser, &fixture.console, "locks").await;
     browser.click("person").await;
     browser.click("sign-ins-button").await;
@@ -284,6 +304,7 @@ async fn check_prototype_names(browser: &Browser) {
             &format!("/c/test/tree?path=/hostile/data/n{index:03}"),
         )
         .await;
+
         let key = if text.contains("__proto__") {
             "__proto__"
         } else {
@@ -294,6 +315,7 @@ async fn check_prototype_names(browser: &Browser) {
             .await;
         assert_harmless(browser, text).await;
     }
+
     for name in ["__proto__", "constructor", "toString"] {
         navigate(browser, &format!("/c/test/tree?path=/hostile/tree/{name}")).await;
         browser
@@ -307,6 +329,7 @@ async fn page_and_server_escape_the_same_characters() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     open_screen(&browser, &fixture.console, "overview").await;
+
     let script = "
         const found = [];
         for (let code = 0; code <= 0x10ffff; code++) {
@@ -316,11 +339,13 @@ async fn page_and_server_escape_the_same_characters() {
         }
         return found;";
     let page: Vec<u32> = browser.script_as(script).await;
+
     let server: Vec<u32> = ('\0'..=char::MAX)
         .filter(|c| zooscope_protocol::escape::is_invisible(*c))
         .map(u32::from)
         .collect();
     assert_eq!(page, server);
+
     // All DOM interfaces escape the text.
     let scripts = "
         const text = document.createTextNode(''), box = document.createElement('p'), c = 'a\\u202eb', before = document.title;
@@ -338,6 +363,7 @@ async fn page_and_server_escape_the_same_characters() {
         browser.script(scripts).await,
         json!([1, "a\\u{202e}b", true])
     );
+
     browser.close().await;
 }
 
@@ -348,6 +374,7 @@ async fn injected_script_does_not_run() {
     browser.record_csp_violations().await;
     open_screen(&browser, &fixture.console, "overview").await;
     assert_harmless(&browser, "the overview").await;
+
     let attempts: [(&str, &str); 9] = [
         ("markup", "document.body.innerHTML += '<b data-evil>x</b>'"),
         (
@@ -380,6 +407,7 @@ async fn injected_script_does_not_run() {
             "document.createElement('iframe').srcdoc = '<script>parent.harmed=1</' + 'script>'",
         ),
     ];
+
     for (what, attempt) in attempts {
         let script =
             format!("try {{ {attempt}; return 'no error' }} catch (error) {{ return error.name }}");
@@ -389,6 +417,7 @@ async fn injected_script_does_not_run() {
             "{what}: {result}"
         );
     }
+
     let inline = "
         const script = document.createElement('script');
         script.append('harmed=1');
@@ -403,16 +432,19 @@ async fn injected_script_does_not_run() {
         button.click();";
     browser.script(inline).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
+
     assert_eq!(
         browser.script("return window.harmed ?? null").await,
         Value::Null,
         "no script ran"
     );
+
     let violations = browser.csp_violations().await.join("\n");
     assert!(
         violations.contains("require-trusted-types-for") && violations.contains("script-src"),
         "{violations}"
     );
+
     // The site's own markup is allowed.
     let plain =
         "const box = document.createElement('template'); box.innerHTML = '<span class=\"spring\"></span>';
@@ -427,6 +459,7 @@ async fn lookalike_name_does_not_confirm_plan() {
     let fixture = start_with_users("").await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
+
     // Without escaping it would look like `payments`.
     let queue = "/spoof/pay\u{202e}stnem\u{202c}";
     let name = "pay\\u{202e}stnem\\u{202c}";
@@ -440,11 +473,13 @@ async fn lookalike_name_does_not_confirm_plan() {
         &format!("queue?path={}", encode_query(queue)),
     )
     .await;
+
     browser.click("put-button").await;
     browser.fill("put-data", "two").await;
     browser.click("put-review").await;
     assert!(plan_text(&browser).await.contains(name));
     assert_harmless(&browser, "the plan").await;
+
     browser.fill("plan-reason", "a test").await;
     for other in ["payments", "paystnem", queue.rsplit('/').next().unwrap()] {
         browser
@@ -452,11 +487,13 @@ async fn lookalike_name_does_not_confirm_plan() {
             .await;
         browser.fill("plan-confirm", other).await;
         browser.wait_for_text(PLAN_DIALOG, "The text is not").await;
+
         assert!(
             !browser.is_enabled(EXECUTE).await,
             "{other:?} does not confirm it"
         );
     }
+
     browser.fill("plan-confirm", name).await;
     browser.wait_until_enabled(EXECUTE, true).await;
     browser.click_selector(EXECUTE).await;

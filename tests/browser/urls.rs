@@ -31,18 +31,22 @@ async fn url_restores_its_screen() {
     let browser = Browser::start().await;
     let observer = fixture.client().await;
     let session = kazoo.connect_client("ann").await;
+
     for lock in ["/addresses/a b", "/addresses/ü&=?#"] {
         kazoo.create("ann", lock, "Lock", lock, json!({})).await;
         kazoo.hold(lock).await;
     }
+
     kazoo
         .create("ann", "queue", "Queue", "/addresses/queue", json!({}))
         .await;
     kazoo.put("queue", "work").await;
+
     let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1)
         .await
         .remove(0);
     fixture.console.wait_for_items("/addresses/queue", 1).await;
+
     let path = encode_query("/addresses/ü&=?#");
 
     for (screen, expected) in [
@@ -76,6 +80,7 @@ async fn url_restores_its_screen() {
         browser.open(&url).await;
         let first = stable_screen_state(&browser, expected).await;
         let location = browser.location().await;
+
         // If the page has rewritten its URL, the new one must work too.
         if fixture.console.url(&location) != url {
             browser.open("about:blank").await;
@@ -86,6 +91,7 @@ async fn url_restores_its_screen() {
                 "{screen}"
             );
         }
+
         browser.reload().await;
         assert_eq!(
             stable_screen_state(&browser, expected).await,
@@ -100,6 +106,7 @@ async fn url_restores_its_screen() {
     browser.open(&fixture.console.url("/")).await;
     stable_screen_state(&browser, "Overview").await;
     assert_eq!(browser.location().await, "/c/test/overview");
+
     browser.open(&fixture.console.url("/c/nowhere/locks")).await;
     browser
         .wait_for_text("[data-testid=notice]", "Available clusters: test.")
@@ -108,6 +115,7 @@ async fn url_restores_its_screen() {
     browser
         .wait_for_text("[data-testid=empty]", "Page not found")
         .await;
+
     // The browser logs an error for each refused stream of the unknown cluster.
     browser.clear_console_errors().await;
     browser.close().await;
@@ -125,6 +133,7 @@ async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
             let is_stable = std::mem::replace(&mut before, state.clone()) == state;
             let complete = state.contains("\"placeholders\":0")
                 && expected.split('|').any(|text| state.contains(text));
+
             if is_stable && complete {
                 Ok(state)
             } else {

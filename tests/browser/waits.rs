@@ -22,6 +22,7 @@ async fn waits_match_api_and_open_sessions() {
     let sessions = kazoo
         .queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"])
         .await;
+
     let expected: BTreeSet<(String, String)> =
         eventually("two clients wait", TIMEOUT, async || {
             let graph: WaitGraph = fixture.console.get_json("/clusters/test/waits").await;
@@ -31,6 +32,7 @@ async fn waits_match_api_and_open_sessions() {
                 .filter(|edge| edge.lock.as_str() == LOCK)
                 .map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()))
                 .collect();
+
             if edges.len() == 2 {
                 Ok(edges)
             } else {
@@ -38,6 +40,7 @@ async fn waits_match_api_and_open_sessions() {
             }
         })
         .await;
+
     assert!(
         expected.contains(&(sessions[1].clone(), sessions[0].clone())),
         "{expected:?}"
@@ -58,6 +61,7 @@ async fn waits_match_api_and_open_sessions() {
             }
         })
         .await;
+
     let graph = "[data-testid=wait-graph]";
     for session in &sessions {
         browser
@@ -70,6 +74,7 @@ async fn waits_match_api_and_open_sessions() {
     let bob = format!("{ROWS}[data-session='{}']", sessions[1]);
     press_until_focused(&browser, 'j', &bob).await;
     browser.press_key(Key::Enter).await;
+
     let panel = format!("[data-testid=session-page][data-session='{}']", sessions[1]);
     browser.wait_for_text(&panel, LOCK).await;
     assert!(
@@ -78,6 +83,7 @@ async fn waits_match_api_and_open_sessions() {
             .await
             .contains(&format!("/waits?session={}", sessions[1]))
     );
+
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(&panel).await;
 
@@ -88,6 +94,7 @@ async fn waits_match_api_and_open_sessions() {
     tab_to(&browser, &format!("{graph} [data-testid=wait-node]")).await;
     press_until_focused(&browser, Key::Down.into(), &node).await;
     browser.press_key(Key::Enter).await;
+
     let panel = format!("[data-testid=session-page][data-session='{}']", sessions[0]);
     browser.wait_for_text(&panel, LOCK).await;
 
@@ -106,6 +113,7 @@ async fn graph_can_close_during_a_drag_or_a_frame() {
         .queue_for_lock(&fixture.client().await, "/waits/dragged", &["ann", "bob"])
         .await;
     open_screen(&browser, &fixture.console, "waits").await;
+
     let node = format!("[data-testid=wait-node][data-session='{}']", sessions[0]);
     browser.find(&node).await;
     browser
@@ -121,5 +129,6 @@ async fn graph_can_close_during_a_drag_or_a_frame() {
     browser
         .script("window.held.splice(0).forEach(frame => frame(0))")
         .await;
+
     browser.close().await;
 }

@@ -32,6 +32,7 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
     press(&browser, "create-review").await;
     execute_by_keyboard(&browser, "").await;
     close_plan_by_keyboard(&browser).await;
+
     let path = "/znodes/existing/b/c";
     assert_eq!(client.get_data(path).await.unwrap().0, b"by keyboard");
 
@@ -60,6 +61,7 @@ async fn znode_is_created_in_each_width() {
     let client = fixture.client().await;
     zookeeper::put(&client, "/widths/existing", b"value").await;
     fixture.console.wait_for_znode("/widths/existing").await;
+
     for width in SCREEN_WIDTHS {
         browser.set_width(width).await;
         open_screen(&browser, &fixture.console, "tree?path=/widths").await;
@@ -73,6 +75,7 @@ async fn znode_is_created_in_each_width() {
             .find(&row_selector("child", &format!("/widths/{width}")))
             .await;
     }
+
     check_appearance(&browser, "directory").await;
     browser.click_selector(MENU_BUTTON).await;
     browser.find("[data-testid=znode-create]:enabled").await;
@@ -88,6 +91,7 @@ async fn refused_deletion_keeps_the_row() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
+
     // The children cannot be deleted.
     let acl = [Acl::new(
         Permission::READ | Permission::CREATE,
@@ -101,6 +105,7 @@ async fn refused_deletion_keeps_the_row() {
         )
         .await
         .unwrap();
+
     zookeeper::put(&client, "/guarded/config", b"value").await;
     fixture.console.wait_for_znode("/guarded/config").await;
     open_screen(&browser, &fixture.console, "tree?path=/guarded/config").await;
@@ -114,6 +119,7 @@ async fn refused_deletion_keeps_the_row() {
         .await;
     browser.click("plan-close").await;
     short_pause().await;
+
     assert_eq!(
         browser
             .count(&row_selector("tree", "/guarded/config"))

@@ -24,6 +24,7 @@ async fn consume_all(
     kazoo
         .create_client(name, "LockingQueue", queue, json!({}))
         .await;
+
     let mut consumed = Vec::new();
     loop {
         match kazoo.take(name).await.as_str() {
@@ -63,6 +64,7 @@ async fn bulk_skips_items_taken_by_consumers() {
     create_items(&client, "/busy/queue/entries", "item", 300).await;
     zookeeper::put(&client, "/busy/queue/taken", b"").await;
     console.wait_for_items("/busy/queue", 300).await;
+
     let requeue = BulkAction::Requeue {
         priority: None,
         not_before: None,
@@ -71,11 +73,13 @@ async fn bulk_skips_items_taken_by_consumers() {
         .plan_bulk(&bulk_request(requeue, "/busy/queue", None))
         .await
         .unwrap();
+
     let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
     console
         .start_bulk(&plan.digest, &confirmation("300", "busy"))
         .await
         .unwrap();
+
     // Make sure that the bulk action and the consumers overlap.
     eventually("some items are moved", BULK_TIMEOUT, async || {
         let progress = console.bulk(&plan.digest).await;
@@ -86,6 +90,7 @@ async fn bulk_skips_items_taken_by_consumers() {
         }
     })
     .await;
+
     let moving = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT);
     let (moved, first, second, third) =
         tokio::join!(moving, consume("a"), consume("b"), consume("c"));
@@ -97,6 +102,7 @@ async fn bulk_skips_items_taken_by_consumers() {
     );
     assert!(moved.done > 0, "some items are moved: {moved:?}");
     assert_consumed_once([first, second, third], 300);
+
     let queue = eventually("the queue is empty", TIMEOUT, async || {
         match console.queue("/busy/queue").await {
             Some(queue) if queue.queue.depth == 0 => Ok(queue),
@@ -116,6 +122,7 @@ async fn requeues_beside_consumers_lose_no_items() {
     create_items(&client, "/total/queue/entries", "item", 80).await;
     zookeeper::put(&client, "/total/queue/taken", b"").await;
     console.wait_for_items("/total/queue", 80).await;
+
     let consume = |name| {
         consume_all(
             &fixture,
@@ -125,6 +132,7 @@ async fn requeues_beside_consumers_lose_no_items() {
             Duration::from_millis(150),
         )
     };
+
     let requeue = async {
         let mut moved = 0;
         let mut round = 0;
@@ -133,6 +141,7 @@ async fn requeues_beside_consumers_lose_no_items() {
             if items.is_empty() {
                 break moved;
             }
+
             round += 1;
             // Alternate between items that consumers take soon, and others.
             let index = if round % 2 == 0 {

@@ -37,6 +37,7 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
             };
             peer.create_client(&object, kind, &path, json!({"leases": 2}))
                 .await;
+
             let hold = 7 + 5 * number;
             let rest = 3 + 2 * number;
             peer.command(
@@ -44,8 +45,10 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
             )
             .await;
         }
+
         paths.push(path);
     }
+
     paths
 }
 
@@ -66,6 +69,7 @@ async fn console_matches_clients_after_churn() {
         ],
     )
     .await;
+
     kazoo.connect_client("producer").await;
     kazoo
         .create("producer", "queue", "Queue", "/churn/queue", json!({}))
@@ -90,19 +94,23 @@ async fn console_matches_clients_after_churn() {
     let start = Instant::now();
     let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60);
     let mut puts = 0;
+
     while start.elapsed() < limit {
         for queue in ["queue", "locking"] {
             kazoo.put(queue, &format!("item {puts}")).await;
         }
+
         if puts % 3 == 2 {
             kazoo.take("queue").await;
             kazoo.take("locking").await;
             kazoo.finish("locking").await;
         }
+
         puts += 1;
         let pause = tokio::time::Instant::now() + Duration::from_millis(50);
         while tokio::time::timeout_at(pause, stream.next()).await.is_ok() {}
     }
+
     kazoo.command(json!({"do": "settle"})).await;
     curator.command(json!({"do": "settle"})).await;
 
@@ -112,12 +120,14 @@ async fn console_matches_clients_after_churn() {
     for path in &curator_locks {
         matching_lock(&fixture.console, &curator, path).await;
     }
+
     for (object, path) in [("queue", "/churn/queue"), ("locking", "/churn/locking")] {
         let length = kazoo
             .command(json!({"do": "length", "object": object}))
             .await["length"]
             .as_u64();
         let url = format!("/clusters/test/queues/at?path={path}");
+
         fixture
             .console
             .wait_for_json(&url, |queue: &Value| queue["depth"].as_u64() == length)
@@ -138,6 +148,7 @@ async fn console_matches_clients_after_churn() {
             matches!(content, Content::Locks(list) if list.rows.iter().map(summary).eq(expected.clone()))
         })
         .await;
+
     let observer = fixture.client().await;
     harness::tree::assert_matches_tree(
         &fixture.console,

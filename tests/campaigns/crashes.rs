@@ -66,6 +66,7 @@ fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
     } else {
         Victim::ZooKeeper
     };
+
     (
         OPERATIONS[index / 2 % OPERATIONS.len()],
         FAILPOINTS[index / 2 / OPERATIONS.len()],
@@ -79,6 +80,7 @@ fn every_crash_case_occurs() {
         .map(|round| format!("{:?}", crash_case(round)))
         .collect();
     assert_eq!(all.len(), 72);
+
     let points: BTreeSet<&str> = (0..25).map(|round| crash_case(round).1).collect();
     assert_eq!(
         points.len(),
@@ -105,6 +107,7 @@ async fn start_operation(
             .unwrap();
         return Some(plan.digest);
     }
+
     let item = console.items(queue).await.remove(1);
     let action = match operation {
         Operation::Requeue => requeue_action(&item),
@@ -117,6 +120,7 @@ async fn start_operation(
             .execution_request(&plan.digest, &confirmation(&plan.confirm.expected, key))
             .send(),
     );
+
     None
 }
 
@@ -160,6 +164,7 @@ async fn open_intents(console: &Console) -> Vec<String> {
             .filter_map(|entry| entry.outcome.as_deref())
             .any(|outcome| outcome != "unknown")
     };
+
     let ids: BTreeSet<&String> = items.iter().map(|entry| &entry.audit_id).collect();
     ids.into_iter()
         .filter(|id| !has_outcome(id))
@@ -171,12 +176,14 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     let (operation, point, victim) = crash_case(round);
     let what = format!("round {round}: {operation:?} at {point}, {victim:?} is killed");
     eprintln!("{what}");
+
     let queue = format!("/crash/q{round}");
     let key = format!("crash-{round}");
     let dead_letters = format!("{queue}-dead-letter");
     let depth = if operation == Operation::Bulk { 60 } else { 3 };
     create_items(&fixture.client().await, &queue, &queue, depth).await;
     fixture.console.wait_for_items(&queue, depth).await;
+
     // Bulk actions have two batches.
     arm(
         &fixture.console,
@@ -187,6 +194,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             1
         },
     );
+
     let bulk = start_operation(&fixture.console, operation, &queue, &key).await;
     wait_for_failpoint(&fixture.console, point, round).await;
     let mut expected: Vec<String> = (0..depth)
@@ -202,11 +210,13 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             .await;
         expected.extend(created.is_ok().then_some(data));
     }
+
     match victim {
         Victim::Console => fixture.console.crash().await,
         Victim::ZooKeeper => {
             fixture.zookeeper.kill9();
             fixture.console.disarm_failpoint();
+
             // Java may start slowly on a busy machine.
             for _ in 0..5 {
                 match fixture.zookeeper.restart().await {
@@ -216,6 +226,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             }
         }
     }
+
     fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
     if let Some(digest) = bulk.filter(|_| victim == Victim::ZooKeeper) {
         fixture
@@ -223,12 +234,14 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             .wait_for_bulk(&digest, RECOVERY_TIMEOUT)
             .await;
     }
+
     wait_for_outcomes(&fixture.console, &what).await;
     // The old session may have expired.
     let client = fixture.client().await;
     let entries = fixture.console.audit().await.items;
     let is_deleted =
         operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
+
     if is_deleted {
         let is_deletion = |entry: &&AuditEntry| {
             entry.path.as_deref() == Some(&queue) && entry.outcome.as_deref() == Some("done")
@@ -239,11 +252,13 @@ async fn crash(fixture: &mut Fixture, round: u32) {
             .expect("the deletion is in the log")
             .audit_id
             .clone();
+
         fixture
             .console
             .execute_action(&Action::Restore(Restore { audit_id }))
             .await;
     }
+
     let all = count_items(&client, &[&queue, &dead_letters]).await;
     let actual: BTreeSet<&String> = all.keys().collect();
     assert_eq!(
@@ -255,6 +270,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         all.values().all(|times| *times == 1),
         "{what}: no item exists twice: {all:?}"
     );
+
     // The audit log agrees with the tree.
     let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
     let done = entries.iter().filter(|entry| {
@@ -269,6 +285,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         Operation::DeleteTree => usize::from(is_deleted),
         _ => child_names(&client, &dead_letters).await.len(),
     };
+
     let done = done.count();
     match operation {
         Operation::Bulk => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
@@ -304,6 +321,7 @@ async fn write_until(
             let replaced = client.set_data(&path, &data, None).await;
             (path, replaced.map(drop))
         };
+
         match result {
             Ok(()) => drop(written.insert(path, data)),
             // The console has deleted it.
@@ -312,6 +330,7 @@ async fn write_until(
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     written
 }
 
@@ -321,17 +340,21 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let root = format!("/crash/tree{round}");
     let client = fixture.client().await;
     let console = &mut fixture.console;
+
     // 1.3 MB need three transactions.
     for number in 0..40 {
         let path = format!("{root}/{}/{}", number / 8, number % 8);
         zookeeper::put(&client, &path, path.repeat(2_000).as_bytes()).await;
     }
+
     let mut expected = read_tree(&client, &root).await;
     let target = console.wait_for_target(&root).await;
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
+
     let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
     // After the first transaction.
     arm(console, point, 2);
+
     let is_restarted = Cell::new(false);
     let crash = async {
         console
@@ -347,6 +370,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     expected.extend(written);
     wait_for_outcomes(console, &what).await;
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
+
     restore_job(console, &plan.digest).await;
     let found = read_tree(&client, &root).await;
     let differs = |path: &&String| expected.get(*path) != found.get(*path);

@@ -14,6 +14,7 @@ async fn demo_deadlock_recurs() {
     let log = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
     let mut options = workload_options(&fixture.zookeeper.connect(), log);
     options.deadlock_period = Duration::from_secs(24);
+
     let workload = Workload::start(options).await;
     assert_eq!(workload.missing_kazoo(), None);
     for expected in [true, false, true] {
@@ -22,6 +23,7 @@ async fn demo_deadlock_recurs() {
         } else {
             "the deadlock is resolved"
         };
+
         eventually(what, Duration::from_secs(90), async || {
             let deadlocks: Vec<Deadlock> =
                 fixture.console.get_json("/clusters/test/deadlocks").await;
@@ -33,5 +35,6 @@ async fn demo_deadlock_recurs() {
         })
         .await;
     }
+
     workload.stop().await;
 }

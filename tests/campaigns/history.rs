@@ -33,6 +33,7 @@ fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margi
         last_events.retain(|last| last.session != event.session);
         last_events.push(event);
     }
+
     let session = |member: &Member| member.session.unwrap().to_string();
     for (members, state) in [(&lock.holders, "acquired"), (&lock.waiters, "waits")] {
         let logged = last_events.iter().filter(|event| event.event == state);
@@ -44,6 +45,7 @@ fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margi
             lock.path
         );
     }
+
     let queued = |member: &Member| {
         last_events
             .iter()
@@ -51,6 +53,7 @@ fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margi
             .unwrap()
             .at_ms
     };
+
     for pair in lock.waiters.windows(2) {
         assert!(
             queued(&pair[0]) < queued(&pair[1]) + margin_ms,
@@ -74,13 +77,16 @@ async fn past_matches_demo_log_at_random_moments() {
     );
     let workload = Workload::start(options).await;
     wait_for_recording(console).await;
+
     let from = clock::now();
     tokio::time::sleep(half).await;
     console.kill();
+
     let killed = clock::now();
     console.restart().await;
     let gaps = wait_for_recording(console).await.gaps;
     tokio::time::sleep(half).await;
+
     let to = Timestamp(clock::now().0 - margin_ms);
     workload.stop().await;
 
@@ -88,6 +94,7 @@ async fn past_matches_demo_log_at_random_moments() {
         gaps.iter()
             .any(|gap| gap.since <= *at && Some(*at) < gap.until)
     };
+
     assert!(is_in_gap(&killed), "{gaps:?}");
     let log = std::fs::read_to_string(log).unwrap();
     let events: Vec<ClientEvent> = log
@@ -98,6 +105,7 @@ async fn past_matches_demo_log_at_random_moments() {
         .iter()
         .filter_map(|event| event.lock.as_deref())
         .collect();
+
     let mut compared = 0;
     for at in random_moments(from, to)
         .filter(|at| !is_in_gap(at))
@@ -129,6 +137,7 @@ async fn past_matches_demo_log_at_random_moments() {
             }
         }
     }
+
     print_line(&format!(
         "100 moments in {:?}: {compared} states of locks match the client log",
         half * 2
@@ -157,6 +166,7 @@ async fn every_contender_is_recorded_under_load() {
                 recorded += timeline.contenders.len() + timeline.left_out as usize;
                 created += lock.holders.len() + lock.waiters.len();
             }
+
             if recorded == created {
                 Ok(recorded)
             } else {
@@ -164,6 +174,7 @@ async fn every_contender_is_recorded_under_load() {
             }
         })
         .await;
+
     let after = wait_for_recording(&console).await;
     assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
 
@@ -175,6 +186,7 @@ async fn every_contender_is_recorded_under_load() {
             .await;
         times.push(start.elapsed());
     }
+
     let times = Quantiles::of(times);
     print_line(&format!(
         "{changes} changes in {span:?}: all {recorded} contenders recorded in {} MiB; a past moment takes {:?}, at most {:?}",

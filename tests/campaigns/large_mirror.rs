@@ -10,6 +10,7 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
     let connect = fixture.zookeeper.connect();
     let client = fixture.client().await;
     let all = fixture.console.cluster_info().await.info.znodes + 1 + 100 + 100_000;
+
     for directory in 0..100 {
         zookeeper::create_children(
             &client,
@@ -20,6 +21,7 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
         )
         .await;
     }
+
     // This console was running while they were created.
     eventually(
         "the mirror is complete",
@@ -43,5 +45,6 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
             return;
         }
     }
+
     panic!("the fastest start took {fastest:?}");
 }

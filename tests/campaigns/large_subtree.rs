@@ -17,13 +17,16 @@ const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
+
     const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
+
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let all = console.cluster_info().await.info.znodes + znodes as u64;
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
     wait_for_znodes(console, all, BULK_TIMEOUT).await;
+
     let before = read_tree(&client, "/huge").await;
     let request = bulk_deletion(console.wait_for_target("/huge").await);
 
@@ -34,6 +37,7 @@ async fn large_subtree_is_deleted_and_restored() {
         is_planned.set(true);
         (plan, start.elapsed())
     };
+
     let other_requests = async {
         let mut latencies = Vec::new();
         while !is_planned.get() {
@@ -47,6 +51,7 @@ async fn large_subtree_is_deleted_and_restored() {
     let start = Instant::now();
     let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
     let deleted = start.elapsed();
+
     assert_eq!(
         (ended.state, ended.done as usize),
         (BulkState::Done, znodes),
@@ -54,6 +59,7 @@ async fn large_subtree_is_deleted_and_restored() {
         ended.because
     );
     assert_eq!(client.check_stat("/huge").await.unwrap(), None);
+
     restore_job(console, &plan.digest).await;
     let restored = start.elapsed() - deleted;
     assert!(
@@ -67,6 +73,7 @@ async fn large_subtree_is_deleted_and_restored() {
          requests during the plan: p50 {median:?}, worst {longest:?}"
     ));
     assert!(planned < MAX_PLANNING_TIME, "{planned:?}");
+
     // A blocked request would take as long as the plan.
     assert!(
         longest < planned / 2 + Duration::from_millis(500),

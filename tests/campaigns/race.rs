@@ -59,6 +59,7 @@ async fn release_repeatedly(
         {
             break;
         }
+
         random_pause(20).await;
         let key = format!("race-{:016x}", random_below(u64::MAX));
         match console.execute_plan(&plan, &key).await {
@@ -81,6 +82,7 @@ async fn release_repeatedly(
             Err(_) => counts.refused += 1,
         }
     }
+
     counts
 }
 
@@ -108,6 +110,7 @@ async fn recreate_contender(
         EPHEMERAL
     };
     let name = "0123456789abcdef0123456789abcdef";
+
     while !stop.load(Ordering::Relaxed) {
         let path = if sequential {
             client.create(&directory, b"", &PERSISTENT).await.ok();
@@ -119,12 +122,14 @@ async fn recreate_contender(
             random_pause(3).await;
             continue;
         };
+
         let contender = if sequential {
             format!("{path}{sequence}")
         } else {
             path
         };
         random_pause(500).await;
+
         // It may have been released by force.
         client.delete(&contender, None).await.ok();
         if sequential {
@@ -153,15 +158,18 @@ async fn release_deletes_only_planned_znodes() {
     for (peer, kind, path) in real {
         start_lock_loops(peer, kind, path).await;
     }
+
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/race/forged-semaphore", b"1").await;
     zookeeper::put(&observer, "/race/forged-semaphore-__lock__", b"").await;
+
     let simulated = [
         ("/race/forged-lock", true),
         ("/race/forged-semaphore", false),
     ];
     let stop = Arc::new(AtomicBool::new(false));
     let mut tasks = Vec::new();
+
     for (path, sequential) in simulated {
         let client = fixture.client().await;
         tasks.push(tokio::spawn(recreate_contender(
@@ -178,6 +186,7 @@ async fn release_deletes_only_planned_znodes() {
         .map(|(.., path)| *path)
         .chain(simulated.map(|(path, _)| path))
         .collect();
+
     let remaining = AtomicU32::new(races);
     let end = Instant::now() + TIME_PER_RELEASE * races.max(60);
     let tallies = join_all(
@@ -195,6 +204,7 @@ async fn release_deletes_only_planned_znodes() {
         } else {
             path.to_owned()
         };
+
         let changes = async || {
             observer
                 .get_children(&directory)
@@ -202,6 +212,7 @@ async fn release_deletes_only_planned_znodes() {
                 .map(|(_, stat)| stat.cversion)
                 .ok()
         };
+
         let before = changes().await;
         eventually(
             &format!("{path} is handed over"),
@@ -217,6 +228,7 @@ async fn release_deletes_only_planned_znodes() {
         )
         .await;
     }
+
     stop.store(true, Ordering::Relaxed);
     for task in tasks {
         task.await.expect("the task ends normally");
@@ -227,6 +239,7 @@ async fn release_deletes_only_planned_znodes() {
         .flat_map(|tally| tally.done.iter().cloned())
         .collect();
     done.sort();
+
     let refused: u32 = tallies.values().map(|tally| tally.refused).sum();
     let counts: Vec<_> = tallies
         .iter()
@@ -245,6 +258,7 @@ async fn release_deletes_only_planned_znodes() {
         done.len() >= races as usize / 10 && refused >= races / 20,
         "releases succeed and fail: {counts:?}"
     );
+
     let logged = foreign_deletions(fixture.zookeeper.directory());
     assert_eq!(
         logged, done,

@@ -17,10 +17,12 @@ async fn restricted_user_costs_no_more_than_others() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
     zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
+
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let url = "/clusters/test/children?path=/many&limit=100";
     bob.wait_for_json(url, |page: &Value| page["total"] == 21_000)
         .await;
+
     let page: Value = vic.get_json(url).await;
     assert_eq!(page["total"], 20_000);
 
@@ -29,6 +31,7 @@ async fn restricted_user_costs_no_more_than_others() {
             vic.get(url).await;
         }
     };
+
     let measure = async {
         let mut times = Vec::new();
         for _ in 0..51 {
@@ -61,6 +64,7 @@ async fn restricted_user_costs_no_more_than_others() {
             .await;
         streams.push((stream, id));
     }
+
     zookeeper::put(&client, "/many/later", b"").await;
     for (stream, id) in &mut streams {
         stream

@@ -37,12 +37,14 @@ async fn rescan_streams_only_differences() {
         Some(rescan::EXPECTED_DIFFERENCES),
         "{rescanned:?}"
     );
+
     let frames =
         |frames: &[usize], expected: usize| frames.iter().all(|frames| *frames == expected);
     assert!(
         frames(&rescanned.changed_frames, 1),
         "one frame for each changed view: {rescanned:?}"
     );
+
     assert!(
         frames(&rescanned.unchanged_frames, 0),
         "no frame for other views: {rescanned:?}"
@@ -57,11 +59,13 @@ async fn memory_is_freed_when_tree_shrinks() {
         .resident_kib()
         .expect("the system reports the memory of a process");
     console.wait_until_live(SCAN_TIMEOUT).await;
+
     let full = memory::wait_until_stable(&console, SCAN_TIMEOUT)
         .await
         .unwrap_or_default()
         / 1_024;
     seeded.delete_all_but(10).await;
+
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
     memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, SCAN_TIMEOUT).await;
     eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
@@ -82,6 +86,7 @@ async fn change_reaches_stream_soon_after_watch() {
     let result =
         latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
     assert_eq!((result.frame.count(), result.watch.count()), (200, 200));
+
     // Waiting for the next heartbeat would take 500 ms.
     assert!(
         result.frame.percentile(50.0) < Duration::from_millis(250),
@@ -100,6 +105,7 @@ async fn mirror_follows_maximum_write_rate() {
     )
     .await;
     assert!(result.per_second > 100.0, "{result:?}");
+
     assert!(
         result.lag.percentile(50.0) < Duration::from_secs(2),
         "{:?}",
@@ -125,6 +131,7 @@ async fn stalled_browser_does_not_slow_others() {
         result.correct_browsers
     );
     assert!(result.lag.count() > 0);
+
     assert!(
         result.lag.percentile(50.0) < Duration::from_secs(2),
         "{:?}",
@@ -156,6 +163,7 @@ async fn scan_does_not_block_other_clients() {
         during_scan.count(),
         baseline.count()
     );
+
     let baseline = baseline.percentile(50.0);
     let during_scan = during_scan.percentile(50.0);
     assert!(

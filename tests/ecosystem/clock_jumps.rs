@@ -30,6 +30,7 @@ impl FakeClock {
             std::env::consts::ARCH
         );
         require_file(library.as_ref());
+
         let clock = Self {
             file: console.data_dir().join("offset"),
         };
@@ -80,6 +81,7 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
     let console = &mut fixture.console;
     let fake_clock = FakeClock::restart(console, "+0").await;
     wait_for_recording(console).await;
+
     let moment = clock::now();
 
     // More than the 14 days that are kept.
@@ -91,6 +93,7 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
         sessions_at(console, moment).await,
         [zookeeper::session_id(&client)]
     );
+
     fake_clock.set("+29d");
     wait_for_gap(console, "set back").await;
     hold_lock(&client).await;
@@ -120,6 +123,7 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
             .status,
         200
     );
+
     wait_for_contention(console, "/before").await;
     let moment = clock::now();
     assert_eq!(holders_at(console, "/before", moment).await, 1);
@@ -130,17 +134,20 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     wait_for_contention(console, "/before").await;
     delete_new_znode(console, &clients[0], "/second").await;
     fake_clock.set("+0");
+
     let is_back = |period: &RecordedPeriod| {
         period
             .gaps
             .iter()
             .any(|gap| gap.cause.contains("set back") && gap.until.is_some())
     };
+
     console.wait_for_json(PERIOD, is_back).await;
 
     assert_eq!(holders_at(console, "/before", moment).await, 1);
     let earlier: ContentionMap = console.get_json(&format!("{CONTENTION}?to={moment}")).await;
     assert_eq!(earlier.rows.len(), 1, "{earlier:?}");
+
     let audit: Value = console.get_json("/audit?kind=export").await;
     assert_eq!(
         audit["items"].as_array().unwrap().len(),
@@ -152,15 +159,18 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     console.wait_for_holder("/after").await;
     let moment = clock::now();
     assert_eq!(holders_at(console, "/after", moment).await, 1);
+
     let period: RecordedPeriod = console.get_json(PERIOD).await;
     assert!(
         !period.gaps.iter().any(|gap| gap.contains(moment)),
         "{period:?}"
     );
+
     let timeline: LockTimeline = console
         .get_json("/clusters/test/history/lock?path=/after")
         .await;
     assert_eq!(timeline.contenders.len(), 2);
+
     assert_eq!(
         clients[0]
             .list_children("/zooscope/ops")

@@ -27,6 +27,7 @@ async fn cure_frees_wedged_semaphore() {
         .create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1}))
         .await;
     curator_recipes::queue_for_leases(fixture, path, &names, 1).await;
+
     let lock = curator_recipes::wait_for_pending_lease(fixture, path).await;
     // Deleting the first znode of the inner lock is what wedges the semaphore.
     let observer = fixture.base.client().await;
@@ -43,14 +44,17 @@ async fn cure_frees_wedged_semaphore() {
             observer.delete(&contender, None).await.unwrap();
         }
     }
+
     zookeeper::wait_for_children(&observer, &format!("{path}/leases"), 3).await;
     peer.release(&names[0]).await.unwrap();
     zookeeper::wait_for_children(&observer, &format!("{path}/leases"), 2).await;
+
     let cure = wait_for_cure(fixture, path, Duration::from_secs(15)).await;
     for name in &names[1..] {
         let state = peer.report().await.get(name).unwrap().state;
         assert_eq!(state, ObjectState::Waiting, "the semaphore is wedged");
     }
+
     let (plan, _) = fixture
         .console()
         .execute_action(&Action::Cure(cure.target.unwrap()))
@@ -59,12 +63,14 @@ async fn cure_frees_wedged_semaphore() {
         clause_codes(&plan),
         ["cure", "no_undo", "counts_again", "queues_again"]
     );
+
     let first = eventually("one client acquires a lease", TIMEOUT, async || {
         let report = peer.report().await;
         let holds = |name: &&String| report.get(name).unwrap().state == ObjectState::Holding;
         names[1..].iter().find(holds).cloned().ok_or(())
     })
     .await;
+
     peer.release(&first).await.unwrap();
     let second = names[1..].iter().find(|name| **name != first).unwrap();
     peer.wait_for_state(second, ObjectState::Holding).await;

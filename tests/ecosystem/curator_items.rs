@@ -17,6 +17,7 @@ async fn curator_honours_changed_priority_time_and_order() {
     let curator = fixture.curator().await;
     let console = &fixture.console;
     curator.connect_client("p").await;
+
     let now = zooscope::clock::now().0;
     let later = json!({"at_ms": now + 3_600_000});
     for (object, kind, data) in [
@@ -47,6 +48,7 @@ async fn curator_honours_changed_priority_time_and_order() {
             console.wait_for_items(&path, number + 1).await;
         }
     }
+
     let last = console
         .wait_for_items("/order/priority", 3)
         .await
@@ -57,6 +59,7 @@ async fn curator_honours_changed_priority_time_and_order() {
         ..Target::from(&last).into()
     };
     console.execute_action(&Action::Requeue(requeue)).await;
+
     let last = console
         .wait_for_items("/order/delay", 3)
         .await
@@ -67,11 +70,13 @@ async fn curator_honours_changed_priority_time_and_order() {
         ..Target::from(&last).into()
     };
     console.execute_action(&Action::Requeue(requeue)).await;
+
     // Make room for a lower sequence number.
     let fifo = console.wait_for_items("/order/fifo", 3).await;
     console
         .execute_action(&Action::Delete(Target::from(&fifo[0])))
         .await;
+
     let fifo = console.wait_for_items("/order/fifo", 2).await;
     let head = Requeue {
         to: QueueEnd::Head,
@@ -95,10 +100,12 @@ async fn curator_honours_changed_priority_time_and_order() {
                 json!({"consumes": true}),
             )
             .await;
+
         for expected in expected {
             assert_eq!(curator.take(&consumer).await, expected, "{object}");
         }
     }
+
     assert_eq!(
         console.wait_for_items("/order/delay", 2).await.len(),
         2,
@@ -130,6 +137,7 @@ async fn added_item_is_consumed_by_each_library() {
         peer.create_client(kind, kind, &path, json!({})).await;
         peer.put_with(kind, "first", first).await;
         console.wait_for_items(&path, 1).await;
+
         let id = (kind == "DistributedIdQueue").then(|| "a/test".to_owned());
         let queue = zooscope_protocol::ZnodePath::parse(&path).unwrap();
         let data = Bytes(b"put in".to_vec());
@@ -142,17 +150,20 @@ async fn added_item_is_consumed_by_each_library() {
         });
         console.execute_action(&action).await;
         console.wait_for_items(&path, 2).await;
+
         let consumer = format!("{kind} consumer");
         if peer.library == "curator" {
             peer.create(kind, &consumer, kind, &path, json!({"consumes": true}))
                 .await;
         }
+
         let consumer = if peer.library == "curator" {
             consumer.as_str()
         } else {
             kind
         };
         let mut taken = Vec::new();
+
         for _ in 0..2 {
             taken.push(
                 peer.take(consumer)
@@ -181,6 +192,7 @@ async fn requeued_curator_item_keeps_framing() {
     for data in ["one", "two"] {
         curator.put("q", data).await;
     }
+
     let item = fixture.console.wait_for_items("/cq", 2).await.remove(0);
     let (data, _) = client.get_data(item.path.as_str()).await.unwrap();
     let (_, executed) = fixture.console.execute_action(&requeue_action(&item)).await;
@@ -192,6 +204,7 @@ async fn requeued_curator_item_keeps_framing() {
             .0,
         data
     );
+
     curator
         .create_client(
             "consumer",
@@ -224,10 +237,12 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
                 .await;
         }
     };
+
     let act = async {
         wait_for_finding(console, "poison_loop", "/workers/mail").await;
         let item = console.wait_for_items("/workers/mail", 1).await.remove(0);
         let action = dead_letter_action(&item);
+
         // The plan stays valid when the item gets a new znode.
         let reviewed = console.plan(&action).await.unwrap();
         eventually(
@@ -245,15 +260,18 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
         reviewed = act => reviewed,
         () = fail => panic!("the consumer did not return the item"),
     };
+
     // Otherwise it would take the item again immediately.
     curator
         .command(json!({"do": "end", "client": "failing"}))
         .await;
+
     let executed = console
         .execute_plan(&reviewed, "dead-letter")
         .await
         .unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
+
     let log: AuditAction = console
         .get_json(&format!("/audit/{}", executed.audit_id))
         .await;
@@ -261,6 +279,7 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
         log.lines.last().expect("an outcome").path,
         Some(item.path.to_string())
     );
+
     let client = fixture.client().await;
     assert_eq!(count_items(&client, &["/workers/mail"]).await.len(), 0);
     assert_eq!(

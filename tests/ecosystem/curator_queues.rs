@@ -20,6 +20,7 @@ async fn put_items(
         .peer
         .create_client(&name, kind, path, queue_options)
         .await;
+
     for (number, (data, options)) in items.iter().enumerate() {
         fixture.peer.put_with(&name, data, options.clone()).await;
         // Items are added in the background, so wait for each.
@@ -39,6 +40,7 @@ async fn assert_consumed_in_order(
         *expected,
         "without Curator's framing, in the order of the recipe"
     );
+
     let name = format!("{path} consumer");
     fixture
         .peer
@@ -53,6 +55,7 @@ async fn queue_is_first_in_first_out() {
     let path = "/curator/queues/plain";
     let items = ["first", "second", "third"].map(|data| (data, json!({})));
     put_items(fixture, path, "DistributedQueue", json!({}), &items).await;
+
     let queue = fixture.wait_for_depth(path, 3, None).await.queue;
     assert_eq!(queue.kind, QueueKind::Fifo);
     assert!(
@@ -70,6 +73,7 @@ async fn queue_is_first_in_first_out() {
         &["first", "second", "third"],
     )
     .await;
+
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -91,6 +95,7 @@ async fn id_queue_keeps_order() {
         &["first", "second", "third"],
     )
     .await;
+
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -108,10 +113,12 @@ async fn priority_queue_is_shown_in_consumption_order() {
     ];
     let items = items.map(|(data, priority)| (data, json!({"priority": priority})));
     put_items(fixture, path, "DistributedPriorityQueue", json!({}), &items).await;
+
     assert_eq!(
         fixture.wait_for_depth(path, 6, None).await.queue.kind,
         QueueKind::Priority
     );
+
     let priorities: Vec<_> = fixture
         .console()
         .items(path)
@@ -120,6 +127,7 @@ async fn priority_queue_is_shown_in_consumption_order() {
         .map(|item| item.priority.unwrap())
         .collect();
     assert_eq!(priorities, [-3, 0, 5, 5, 1000, i64::from(i32::MAX)]);
+
     let order = ["urgent", "zero", "normal", "normal too", "low", "lowest"];
     assert_consumed_in_order(fixture, path, "DistributedPriorityQueue", &order).await;
     fixture.wait_for_depth(path, 0, None).await;
@@ -138,10 +146,12 @@ async fn delay_queue_keeps_items_until_due() {
     ];
     let items = times.map(|(data, delay)| (data, json!({"at_ms": now + delay})));
     put_items(fixture, path, "DistributedDelayQueue", json!({}), &items).await;
+
     assert_eq!(
         fixture.wait_for_depth(path, 4, None).await.queue.kind,
         QueueKind::Delay
     );
+
     let items = fixture.console().items(path).await;
     let due: Vec<_> = items
         .iter()
@@ -165,6 +175,7 @@ async fn simple_queue_shows_raw_data() {
     let path = "/curator/queues/simple";
     let items = ["first", "second"].map(|data| (data, json!({})));
     put_items(fixture, path, "SimpleDistributedQueue", json!({}), &items).await;
+
     let queue = fixture.wait_for_depth(path, 2, None).await.queue;
     assert!(
         queue
@@ -181,6 +192,7 @@ async fn simple_queue_shows_raw_data() {
         &["first", "second"],
     )
     .await;
+
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -199,6 +211,7 @@ async fn item_with_lock_is_in_flight() {
         &items,
     )
     .await;
+
     // An empty directory is not recognised as the lock path of the queue.
     fixture.wait_for_depth(path, 3, None).await;
     let session = peer.connect_client("locked consumer").await;
@@ -211,6 +224,7 @@ async fn item_with_lock_is_in_flight() {
         consumes,
     )
     .await;
+
     for (done, data) in ["first", "second"].into_iter().enumerate() {
         assert_eq!(fixture.take_items("locked consumer", 1).await, [data]);
         let queue = fixture
@@ -218,6 +232,7 @@ async fn item_with_lock_is_in_flight() {
             .await
             .queue;
         assert_eq!(queue.consumers, Some(1));
+
         let items = fixture.console().items(path).await;
         assert_eq!(
             items[0].taken_by.map(|session| session.to_string()),
@@ -229,9 +244,11 @@ async fn item_with_lock_is_in_flight() {
         );
         peer.finish("locked consumer").await;
     }
+
     fixture.assert_not_recognised(&lock_path).await;
     // A failed item is added again as a new one.
     assert_eq!(fixture.take_items("locked consumer", 1).await, ["poison"]);
+
     let before = fixture.console().items(path).await[0].sequence;
     peer.command(json!({"do": "give_back", "object": "locked consumer"}))
         .await;
@@ -240,6 +257,7 @@ async fn item_with_lock_is_in_flight() {
         ["poison"],
         "it is taken again immediately"
     );
+
     eventually("it is a new item", TIMEOUT, async || {
         let items = fixture.console().items(path).await;
         if items.len() == 1 && items[0].sequence > before {
@@ -267,18 +285,22 @@ async fn sharded_queue_is_shown_as_separate_queues() {
             json!({"leader_path": leader}),
         )
         .await;
+
     for data in ["first", "second"] {
         peer.put("sharder", data).await;
     }
+
     let reply = peer
         .command(json!({"do": "shards", "object": "sharder"}))
         .await;
     let [shard] = strings(&reply["shards"])[..] else {
         panic!("one shard: {reply}")
     };
+
     fixture.wait_for_depth(shard, 2, None).await;
     assert_eq!(fixture.item_texts(shard).await, ["first", "second"]);
     fixture.assert_not_recognised(path).await;
+
     let lock = fixture
         .console()
         .wait_for_lock(leader, |lock| lock.held_by == 1)

@@ -23,6 +23,7 @@ async fn mutex_passes_to_next_waiter() {
     let names = fixture
         .queue_contenders(path, &["InterProcessMutex"; 4], json!({}))
         .await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
         (lock.kind, lock.held_by, lock.blocked),
@@ -47,16 +48,19 @@ async fn mutex_passes_to_next_waiter() {
             contender_paths(&lock),
             strings(&fixture.library_state(next).await["participants"])
         );
+
         assert_eq!(
             lock.holders[0].session.unwrap().to_string(),
             fixture.session_of(next).await
         );
     }
+
     peer.start_acquiring(&names[0]).await;
     zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[0]]).await;
     peer.release(&names[0]).await.unwrap();
+
     let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!(
         (idle.kind, idle.held_by, idle.blocked),
@@ -76,8 +80,10 @@ async fn reentrant_mutex_has_one_member() {
     for _ in 0..3 {
         peer.hold(&names[0]).await;
     }
+
     peer.start_acquiring(&names[1]).await;
     zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
+
     for _ in 0..2 {
         let lock = fixture.verified_lock(path).await;
         assert_eq!((lock.held_by, lock.blocked), (1, 1));
@@ -90,6 +96,7 @@ async fn reentrant_mutex_has_one_member() {
         );
     }
     fixture.hand_over(&names[0], &[&names[1]]).await;
+
     fixture.verified_lock(path).await;
 }
 
@@ -99,21 +106,25 @@ async fn two_threads_of_one_client_do_not_deadlock() {
     let path = "/curator/threads";
     let peer = &fixture.peer;
     let session = peer.connect_client("threads").await;
+
     for thread in ["thread 1", "thread 2"] {
         peer.create("threads", thread, "InterProcessMutex", path, json!({}))
             .await;
     }
+
     peer.queue_up(
         &fixture.base.client().await,
         path,
         &["thread 1", "thread 2"],
     )
     .await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (1, 1));
     for body in lock.holders.iter().chain(&lock.waiters) {
         assert_eq!(body.session.unwrap().to_string(), session);
     }
+
     let deadlocks: Vec<Deadlock> = fixture.console().get_json("/clusters/test/deadlocks").await;
     let members = deadlocks.iter().flat_map(|deadlock| &deadlock.members);
     assert!(
@@ -122,6 +133,7 @@ async fn two_threads_of_one_client_do_not_deadlock() {
             .all(|member| member.session.to_string() != session),
         "{deadlocks:?}"
     );
+
     fixture.hand_over("thread 1", &["thread 2"]).await;
     fixture
         .wait_for_order(path, &identities(&lock.holders), &[])
@@ -142,15 +154,18 @@ async fn revocation_request_keeps_holder() {
         )
         .await;
     }
+
     peer.queue_up(
         &fixture.base.client().await,
         path,
         &["revocable", "impatient"],
     )
     .await;
+
     let lock = fixture.verified_lock(path).await;
     let holder = lock.holders[0].clone();
     assert_eq!(holder.identity, None, "without data it can be revoked");
+
     let watches = fixture.watches().await;
     assert!(
         watches[holder.path.as_str()].contains(&fixture.session_of("revocable").await),
@@ -172,6 +187,7 @@ async fn revocation_request_keeps_holder() {
         },
     )
     .await;
+
     let revoked = fixture
         .console()
         .wait_for_lock(path, |lock| lock.holders[0].version == 1)
@@ -185,6 +201,7 @@ async fn revocation_request_keeps_holder() {
         "the request is not an identity"
     );
     fixture.hand_over("revocable", &["impatient"]).await;
+
     fixture.verified_lock(path).await;
 }
 
@@ -196,6 +213,7 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
         .create_contenders(path, &["InterProcessSemaphoreMutex"; 3], json!({}))
         .await;
     queue_for_leases(fixture, path, &names, 1).await;
+
     let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!(
         (lock.kind, lock.capacity, lock.held_by, lock.blocked),
@@ -208,6 +226,7 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
         "{}",
         lock.recipe
     );
+
     fixture.hand_over(&names[0], &[&names[1]]).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[1], &[&names[2]]).await;
@@ -225,12 +244,15 @@ async fn semaphore_has_at_most_one_pending_lease() {
         .create_contenders(path, &["InterProcessSemaphoreV2"; 5], json!({"leases": 2}))
         .await;
     queue_for_leases(fixture, path, &names[..2], 2).await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     queue_for_leases(fixture, path, &names[2..], 0).await;
+
     let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!((lock.kind, lock.capacity), (LockKind::Semaphore, Some(2)));
     assert_eq!(contender_names(&lock)[..2], names[..2]);
+
     let states: Vec<_> = lock.waiters.iter().map(|member| member.state).collect();
     assert_eq!(
         states,
@@ -240,6 +262,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
             MemberState::Waiting
         ]
     );
+
     let leases = ["/curator/semaphore/locks", "/curator/semaphore/leases"];
     for part in leases {
         assert!(
@@ -247,6 +270,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
             "{part} belongs to the semaphore"
         );
     }
+
     // Curator counts the pending lease too.
     assert_eq!(
         fixture.library_state(&names[0]).await["participants"]
@@ -259,6 +283,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
     fixture.hand_over(&names[1], &[&names[2]]).await;
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 2));
+
     peer.command(json!({"do": "end", "client": names[0]})).await;
     peer.wait_for_state(&names[3], ObjectState::Holding).await;
     fixture.verified_lock(path).await;
@@ -274,12 +299,14 @@ async fn semaphore_capacity_follows_shared_count() {
         .create_contenders(path, &["InterProcessSemaphoreV2"; 3], count)
         .await;
     queue_for_leases(fixture, path, &names, 1).await;
+
     let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 2));
     fixture.assert_not_recognised("/curator/size").await;
     peer.command(json!({"do": "resize", "object": names[0], "leases": 2}))
         .await;
     peer.wait_for_state(&names[1], ObjectState::Holding).await;
+
     // Only the third client's pending lease shows that the semaphore is full.
     eventually("two hold and one waits", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await;
@@ -348,6 +375,7 @@ async fn read_write_lock_orders_readers_and_writers() {
         (LockKind::ReadWrite, 2, 4)
     );
     assert_eq!(contender_names(&lock), names);
+
     let first_writer = lock.waiters[0].path.clone();
     for reader in [1, 3] {
         let reader = &lock.waiters[reader];
@@ -356,6 +384,7 @@ async fn read_write_lock_orders_readers_and_writers() {
             (LockMode::Read, Some(&first_writer))
         );
     }
+
     fixture.peer.release(&names[0]).await.unwrap();
     fixture
         .wait_for_order(
@@ -366,6 +395,7 @@ async fn read_write_lock_orders_readers_and_writers() {
         .await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[1], &[&names[2]]).await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.holders[0].mode), (1, LockMode::Write));
     fixture.hand_over(&names[2], &[&names[3]]).await;
@@ -392,12 +422,14 @@ async fn downgraded_writer_holds_twice() {
     fixture
         .wait_for_order(path, &[&names[0], &names[0]], &[&names[1]])
         .await;
+
     let lock = fixture.verified_lock(path).await;
     let modes: Vec<_> = lock.holders.iter().map(|member| member.mode).collect();
     assert_eq!(
         (modes, lock.held_by, lock.blocked),
         (vec![LockMode::Write, LockMode::Read], 2, 1)
     );
+
     fixture.hand_over(&names[0], &[&names[1]]).await;
     assert_eq!(
         peer.wait_for_state(&names[0], ObjectState::Holding)
@@ -405,6 +437,7 @@ async fn downgraded_writer_holds_twice() {
             .holds,
         Some(true)
     );
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     assert_states(&lock.holders, MemberState::Holding);
@@ -424,12 +457,14 @@ async fn multi_lock_is_shown_at_each_path() {
         )
         .await;
     }
+
     peer.start_acquiring("holds a and b").await;
     peer.wait_for_state("holds a and b@/curator/multi-a", ObjectState::Holding)
         .await;
     for path in [a, b] {
         fixture.verified_lock(path).await;
     }
+
     // The library only reports that it waits.
     peer.start_acquiring("holds c, wants a").await;
     let [first, second] = [
@@ -438,12 +473,14 @@ async fn multi_lock_is_shown_at_each_path() {
     ];
     let first = fixture.session_of(first).await;
     let second = fixture.session_of(second).await;
+
     let sessions = |members: &[Member]| -> Vec<String> {
         members
             .iter()
             .map(|member| member.session.unwrap().to_string())
             .collect()
     };
+
     for (path, holder, waiters) in [
         (a, &*first, vec![&*second]),
         (b, &first, vec![]),
@@ -453,6 +490,7 @@ async fn multi_lock_is_shown_at_each_path() {
             |lock: &Lock| sessions(&lock.holders) == [holder] && sessions(&lock.waiters) == waiters;
         fixture.console().wait_for_lock(path, matches).await;
     }
+
     peer.release("holds a and b").await.unwrap();
     peer.wait_for_state("holds c, wants a@/curator/multi-a", ObjectState::Holding)
         .await;
@@ -477,9 +515,11 @@ async fn elections_have_one_leader() {
                 "{}",
                 lock.recipe
             );
+
             let state = fixture.library_state(&names[leader]).await;
             assert_eq!(state["leader"], *names[leader]);
             assert_eq!(contender_names(&lock), strings(&state["participants"]));
+
             // A LeaderSelector is stored like a mutex.
             assert_eq!(lock.kind == LockKind::Election, kind == "LeaderLatch");
             fixture
@@ -487,6 +527,7 @@ async fn elections_have_one_leader() {
                 .await;
         }
         fixture.peer.release(&names[2]).await.unwrap();
+
         fixture.wait_for_order(path, &[], &[]).await;
     }
 }
@@ -518,12 +559,14 @@ async fn group_members_are_present() {
             .await;
         peer.start_acquiring(name).await;
         peer.wait_for_state(name, ObjectState::Present).await;
+
         // The znode is created in the background.
         fixture
             .console()
             .wait_for_znode(&format!("{path}/{name}"))
             .await;
     }
+
     let lock = fixture.wait_for_order(path, &names, &[]).await;
     assert_eq!(
         (lock.kind, lock.held_by, lock.blocked),
@@ -535,6 +578,7 @@ async fn group_members_are_present() {
         lock.recipe
     );
     assert_states(&lock.holders, MemberState::Present);
+
     eventually("the library lists all members", TIMEOUT, async || {
         let state = fixture.library_state(names[0]).await;
         if strings(&state["members"]) == names {
@@ -544,6 +588,7 @@ async fn group_members_are_present() {
         }
     })
     .await;
+
     // A group with one member looks like any ephemeral znode.
     peer.release(names[0]).await.unwrap();
     fixture.wait_for_order(path, &names[1..], &[]).await;
@@ -558,6 +603,7 @@ async fn counters_and_persistent_nodes_are_not_locks() {
     let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("numbers").await;
+
     for (path, kind) in [
         ("/curator/numbers/count", "SharedCount"),
         ("/curator/numbers/long", "DistributedAtomicLong"),
@@ -567,6 +613,7 @@ async fn counters_and_persistent_nodes_are_not_locks() {
             peer.command(json!({"do": "add", "object": path, "amount": amount}))
                 .await;
         }
+
         eventually(&format!("{path} is 3"), TIMEOUT, async || {
             let state = fixture.library_state(path).await;
             if state["value"] == 3 {
@@ -578,6 +625,7 @@ async fn counters_and_persistent_nodes_are_not_locks() {
         .await;
         fixture.assert_not_recognised(path).await;
     }
+
     fixture.assert_not_recognised("/curator/numbers").await;
 
     let nodes = [
@@ -589,17 +637,20 @@ async fn counters_and_persistent_nodes_are_not_locks() {
         ("numbered", "EPHEMERAL_SEQUENTIAL", false),
         ("both", "EPHEMERAL_SEQUENTIAL", true),
     ];
+
     for (name, mode, protection) in nodes.into_iter().chain(numbered) {
         let path = format!("/curator/nodes-{name}/node");
         let options = json!({"mode": mode, "protection": protection});
         peer.create("numbers", &path, "PersistentNode", &path, options)
             .await;
         peer.start_acquiring(&path).await;
+
         let created = eventually("the znode is created", TIMEOUT, async || {
             let state = fixture.library_state(&path).await;
             state["path"].as_str().map(str::to_owned).ok_or(state)
         })
         .await;
+
         fixture.assert_not_recognised(&created).await;
         fixture
             .assert_not_recognised(&format!("/curator/nodes-{name}"))

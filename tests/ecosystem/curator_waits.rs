@@ -14,6 +14,7 @@ async fn curator_clients_on_one_host_do_not_deadlock() {
     let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
+
     let lock = matching_lock(&fixture.console, &peer, "/host").await;
     let holder = &lock.holders[0];
     let waiter = &lock.waiters[0];
@@ -32,6 +33,7 @@ async fn concurrent_readers_both_hold() {
         let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
         peer.hold(&name).await;
     }
+
     let lock = matching_lock(&fixture.console, &peer, "/shared").await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     assert_no_deadlock(&fixture, &[]).await;

@@ -34,10 +34,12 @@ async fn busy_metrics() -> String {
     let client = fixture.client().await;
     create_items(&client, "/busy/queue", "item", 3).await;
     zookeeper::put(&client, "/busy/lock", b"").await;
+
     for number in 0..2 {
         let contender = format!("/busy/lock/{}", kazoo_contender(number));
         client.create(&contender, b"", &EPHEMERAL).await.unwrap();
     }
+
     let console = &fixture.console;
     eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
@@ -63,6 +65,7 @@ async fn rules_and_dashboard_use_existing_metrics() {
     ] {
         assert!(text.contains(sample), "{sample} is missing in {text}");
     }
+
     let known = metric_names(&text);
     for (name, used) in [
         ("rules", metric_names(RULES)),
@@ -95,6 +98,7 @@ async fn promtool_accepts_metrics_and_rules() {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+
     let mut check = check.spawn().unwrap();
     check
         .stdin
@@ -125,6 +129,7 @@ async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> [Servic
     );
     let manager = Service::start(&command, &[("config", &config.to_string())]);
     manager.wait_for_port(manager_port).await;
+
     let config = json!({
         "global": {"scrape_interval": "3s", "evaluation_interval": "3s"},
         "rule_files": ["rules"],
@@ -139,12 +144,14 @@ async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> [Servic
         &[("config", &config.to_string()), ("rules", RULES)],
     );
     prometheus.wait_for_port(port).await;
+
     [manager, prometheus]
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn demo_deadlock_alerts_once_and_resolves() {
     const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
+
     let direct_port = unused_port();
     let direct = AlertReceiver::start(direct_port).await;
     let managed_port = unused_port();
@@ -157,6 +164,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let _services = start_monitoring(console.address(), port, managed_port).await;
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
     let workload = Workload::start(workload_options(&zookeeper.connect(), log)).await;
+
     eventually("the clients deadlock", ALERT_TIMEOUT, async || {
         console
             .get_json::<Vec<Deadlock>>("/clusters/test/deadlocks")
@@ -165,6 +173,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
             .ok_or(())
     })
     .await;
+
     let start = Instant::now();
     direct.wait_for_messages(1, ALERT_TIMEOUT / 3).await;
     let by_webhook = start.elapsed();
@@ -187,6 +196,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         .map(|target| target["expr"].as_str().unwrap())
         .collect();
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
+
     for query in queries
         .into_iter()
         .chain(["zooscope_alerts_delivered_total == 1"])
@@ -206,6 +216,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
 
     let holder = console.wait_for_holder("/app/locks/account-a").await;
     console.execute_action(&release_action(&holder)).await;
+
     for (receiver, key, first) in [(direct, "event", "opened"), (managed, "status", "firing")] {
         let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
         assert_eq!(
@@ -216,5 +227,6 @@ async fn demo_deadlock_alerts_once_and_resolves() {
             [first, "resolved"]
         );
     }
+
     workload.stop().await;
 }

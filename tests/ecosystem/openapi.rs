@@ -25,6 +25,7 @@ async fn responses_match_openapi_document() {
     kazoo.create_client("b", "Lock", "/lock", json!({})).await;
     kazoo.queue_up(&client, "/lock", &["a", "b"]).await;
     create_items(&client, "/queue", "item", 3).await;
+
     let bob = fixture.console.sign_in("bob").await;
     let items = bob.wait_for_items("/queue", 3).await;
     let audit_id = bob
@@ -43,6 +44,7 @@ async fn responses_match_openapi_document() {
         document["paths"][format!("/clusters/{{cluster}}/{name}")]["post"]["requestBody"]["content"]
             ["application/json"]["example"] = body;
     }
+
     for (path, methods) in document["paths"].as_object_mut().unwrap() {
         let Some(parameters) = methods
             .pointer_mut("/get/parameters")
@@ -50,6 +52,7 @@ async fn responses_match_openapi_document() {
         else {
             continue;
         };
+
         for parameter in parameters
             .iter_mut()
             .filter(|parameter| parameter["required"] == true)
@@ -63,6 +66,7 @@ async fn responses_match_openapi_document() {
             });
         }
     }
+
     let folder = tempfile::tempdir().unwrap();
     write_private_file(folder.path(), "openapi.json", &document.to_string());
     write_private_file(
@@ -70,12 +74,14 @@ async fn responses_match_openapi_document() {
         "schemathesis.toml",
         "[parameters]\n'path.cluster' = 'test'\n",
     );
+
     let arguments = format!(
         "run openapi.json --url {} --phases examples,fuzzing --seed 1 --max-examples {} --suppress-health-check all --request-timeout 30 \
          --checks not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
         fixture.console.url("/api/v1"),
         env_count("ZOOSCOPE_API_EXAMPLES", 8),
     );
+
     let mut command = Command::new(library.join("bin/schemathesis"));
     command
         .args(arguments.split(' '))

@@ -36,6 +36,7 @@ async fn released_semaphore_lease_passes_to_next() {
             .create_contenders(path, &[kind; 4], json!({"leases": leases}))
             .await;
         queue_for_leases(fixture, path, &names, leases).await;
+
         let lock = wait_for_pending_lease(fixture, path).await;
         for waiter in &lock.waiters {
             let refused = fixture
@@ -51,12 +52,15 @@ async fn released_semaphore_lease_passes_to_next() {
             };
             assert_eq!(refused.code, code, "{path}: {}", refused.detail);
         }
+
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[0]).await;
         let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
         assert_eq!(lock.held_by as usize, leases, "all leases are used");
+
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[1]).await;
+
         for name in &names[2..] {
             fixture
                 .peer
@@ -78,6 +82,7 @@ async fn released_election_has_second_leader() {
         fixture.verified_lock(path).await;
         let revoke = remedy(fixture, path, RemedyKind::Revoke).await;
         assert!(!revoke.offered, "{path}: {revoke:?}");
+
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[0]).await;
         fixture.force_release(path, 0).await;
@@ -97,6 +102,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
             json!({"paths": paths}),
         )
         .await;
+
     let peer = &fixture.peer;
     peer.start_acquiring(&names[0]).await;
     let observer = fixture.base.client().await;
@@ -105,12 +111,14 @@ async fn evict_releases_multi_lock_at_all_paths() {
         peer.wait_for_state(&format!("{}@{path}", names[0]), ObjectState::Holding)
             .await;
     }
+
     peer.start_acquiring(&names[1]).await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
     fixture
         .console()
         .wait_for_lock(paths[0], |lock| lock.blocked == 1)
         .await;
+
     let session = fixture
         .console()
         .wait_for_holder(paths[0])
@@ -126,6 +134,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
         .iter()
         .filter(|code| matches!(**code, "next_holder" | "nobody_waits"));
     assert_eq!(next.count(), 2, "{codes:?}");
+
     for path in paths {
         peer.wait_for_state(&format!("{}@{path}", names[1]), ObjectState::Holding)
             .await;
@@ -138,6 +147,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
             Some(true)
         );
     }
+
     for name in &names {
         peer.release(name).await.unwrap();
     }
@@ -153,6 +163,7 @@ async fn remedy(fixture: &LockFixture, path: &str, kind: RemedyKind) -> Remedy {
         .unwrap()
         .remove(0)
         .remedies;
+
     remedies
         .iter()
         .find(|remedy| remedy.kind == kind)
@@ -178,6 +189,7 @@ async fn create_holder_and_waiter(
         .peer
         .create_client(&names[1], "InterProcessMutex", path, json!({}))
         .await;
+
     let observer = fixture.base.client().await;
     fixture
         .peer
@@ -196,8 +208,10 @@ async fn revocable_holder_releases_when_asked() {
         json!({"revocable": true, "releases_on_request": true}),
     )
     .await;
+
     let revoke = remedy(fixture, path, RemedyKind::Revoke).await;
     assert!(revoke.offered, "{revoke:?}");
+
     let stop = eventually("the client's address is known", TIMEOUT, async || {
         let stop = remedy(fixture, path, RemedyKind::Stop).await;
         if stop.client.is_some() {
@@ -207,6 +221,7 @@ async fn revocable_holder_releases_when_asked() {
         }
     })
     .await;
+
     assert!(stop.offered && stop.client.unwrap().starts_with("127.0.0.1:"));
     assert_eq!(stop.expires, None, "it is connected");
     let (plan, executed) = fixture
@@ -215,6 +230,7 @@ async fn revocable_holder_releases_when_asked() {
         .await;
     assert_eq!(plan.warnings, [], "its watch shows that it can be revoked");
     assert_eq!(executed.gone, Some(true));
+
     fixture
         .peer
         .wait_for_state(&names[1], ObjectState::Holding)
@@ -223,6 +239,7 @@ async fn revocable_holder_releases_when_asked() {
         .peer
         .wait_for_state(&names[0], ObjectState::Idle)
         .await;
+
     let old = fixture.peer.report().await.get(&names[0]).unwrap().clone();
     assert_eq!(
         old.holds,
@@ -230,6 +247,7 @@ async fn revocable_holder_releases_when_asked() {
         "the client knows that it has released the lock"
     );
     assert_eq!(fixture.library_state(&names[0]).await["revocations"], 1);
+
     let outcome = fixture
         .console()
         .audit()
@@ -237,6 +255,7 @@ async fn revocable_holder_releases_when_asked() {
         .items
         .into_iter()
         .find(|line| line.audit_id == executed.audit_id);
+
     assert_eq!(
         outcome.unwrap().detail.as_deref(),
         Some("the holder released the lock")
@@ -261,6 +280,7 @@ async fn ignored_revocation_is_reported() {
         ObjectState::Holding
     );
     fixture.force_release(path, 0).await;
+
     fixture.release_lost_lock(path, &names[0]).await;
 }
 
@@ -269,14 +289,17 @@ async fn non_revocable_holder_is_not_asked() {
     let fixture = fixture().await;
     // By default Curator writes the client's address as data.
     create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
+
     let revoke = remedy(fixture, "/asked/plain", RemedyKind::Revoke).await;
     assert!(
         !revoke.offered && revoke.why.contains("has data"),
         "{revoke:?}"
     );
+
     // Without data it could be asked, but it doesn't watch its znode.
     let (lock, names) =
         create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
+
     let revocation = eventually(
         "the missing watch is known",
         Duration::from_secs(30),
@@ -290,10 +313,12 @@ async fn non_revocable_holder_is_not_asked() {
         },
     )
     .await;
+
     assert!(
         revocation.why.contains("does not watch its own znode"),
         "{revocation:?}"
     );
+
     let holder = &lock.holders[0];
     let refused = fixture
         .console()
@@ -301,6 +326,7 @@ async fn non_revocable_holder_is_not_asked() {
         .await
         .unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotAllowed);
+
     let (data, _) = fixture
         .base
         .client()

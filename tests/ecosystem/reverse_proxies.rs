@@ -45,6 +45,7 @@ impl Site {
             ),
             ("/etc/zooscope/tls.key", files.key.display().to_string()),
         ];
+
         let root =
             reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
         let http = reqwest::Client::builder()
@@ -55,6 +56,7 @@ impl Site {
             .resolve(HOST, ([127, 0, 0, 1], port).into())
             .build()
             .unwrap();
+
         Self {
             port,
             origin,
@@ -96,6 +98,7 @@ impl Site {
             .send()
             .await
             .unwrap();
+
         for line in response.headers().get_all("set-cookie") {
             let (name, value) = line
                 .to_str()
@@ -107,6 +110,7 @@ impl Site {
                 .unwrap();
             self.cookies.insert(name.to_owned(), value.to_owned());
         }
+
         response
     }
 
@@ -118,6 +122,7 @@ impl Site {
             ))
             .await;
         let cookie = response.headers()["set-cookie"].to_str().unwrap();
+
         assert!(
             cookie.starts_with("__Secure-zooscope-") && cookie.contains("Path=/zooscope;"),
             "{cookie}"
@@ -132,6 +137,7 @@ impl Site {
             .await
             .unwrap();
         assert!(page.contains("\"/zooscope/assets/site-"));
+
         let freeze = self.post(
             "/zooscope/api/v1/freeze",
             &json!({"on": true, "reason": "a test"}),
@@ -146,6 +152,7 @@ impl Site {
             user["role"] == "operator" && user["frozen"].is_string(),
             "{user}"
         );
+
         let stream = self
             .get("/zooscope/api/v1/clusters/test/stream")
             .header("connection", "Upgrade")
@@ -192,6 +199,7 @@ async fn oauth2_proxy_example_works() {
         &[("/etc/zooscope/proxy-secret", file)],
     ))
     .await;
+
     let port = unused_port();
     site.replacements.extend([
         ("127.0.0.1:4180;", format!("127.0.0.1:{port};")),
@@ -199,6 +207,7 @@ async fn oauth2_proxy_example_works() {
         ("https://login.example.com", idp.issuer.clone()),
         ("PROXY_SECRET", secret.clone()),
     ]);
+
     let command = format!(
         "oauth2-proxy --config config --client-secret {CLIENT_SECRET} --cookie-secret {secret}"
     );
@@ -209,6 +218,7 @@ async fn oauth2_proxy_example_works() {
             &example("oauth2/oauth2-proxy.cfg", &site.replacements),
         )],
     );
+
     let nginx = start_nginx(&example("oauth2/nginx.conf", &site.replacements));
     proxy.wait_for_port(port).await;
     nginx.wait_for_port(site.port).await;
@@ -219,6 +229,7 @@ async fn oauth2_proxy_example_works() {
         .await;
     let mut request = AuthorizationRequest::parse(response.headers()["location"].to_str().unwrap());
     request.parameters.entry("nonce".to_owned()).or_default();
+
     let mut claims = idp.claims(&request, "ann", &["staff", "sre"]);
     claims["email"] = "ann@example.com".into();
     let code = idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
@@ -234,5 +245,6 @@ async fn oauth2_proxy_example_works() {
         "{response:?} {}",
         proxy.log()
     );
+
     site.assert_operator_can_work().await;
 }

@@ -51,6 +51,7 @@ impl Reply {
             "{}: {}",
             self.status, self.text
         );
+
         let problem: Problem = self.json();
         assert_eq!(problem.status, self.status, "{}", self.text);
         assert!(
@@ -121,6 +122,7 @@ impl ApiClient {
             .unwrap_or_default();
         let media_type = media_type.split(';').next().unwrap_or_default().to_owned();
         let status = response.status().as_u16();
+
         Reply {
             status,
             media_type,
@@ -301,6 +303,7 @@ impl ApiClient {
             "/clusters/{CLUSTER}/children?limit=1&path={}",
             encode_query(path)
         );
+
         eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
             self.get_optional::<Page<Child>>(&url).await.ok_or(())?;
             self.node(path).await.ok_or(())
@@ -326,6 +329,7 @@ impl ApiClient {
             "/clusters/{CLUSTER}/children?limit=10000&path={}",
             encode_query(parent)
         );
+
         let has_version = |child: &Child| child.name == name && child.version == version;
         self.wait_for_json(&url, |page: &Page<Child>| {
             page.items.iter().any(has_version)
@@ -343,6 +347,7 @@ impl ApiClient {
             );
             let page: Page<Child> = self.get_json(&url).await;
             rows.extend(page.items);
+
             match page.next {
                 Some(next) => after = format!("&after={}", encode_query(&next)),
                 None => return rows,
@@ -414,6 +419,7 @@ impl ApiClient {
             "{action:?}: {:?}",
             result.refusal
         );
+
         (plan, result)
     }
 

@@ -64,6 +64,7 @@ impl Browser {
             "--window-size=1440,900".to_owned(),
             format!("--user-data-dir={}", driver.profile_directory().display()),
         ];
+
         if !options.local_hostnames.is_empty() {
             let rules: Vec<_> = options
                 .local_hostnames
@@ -72,19 +73,23 @@ impl Browser {
                 .collect();
             arguments.push(format!("--host-resolver-rules={}", rules.join(",")));
         }
+
         if is_root() {
             // Chromium's sandbox does not work as root.
             arguments.push("--no-sandbox".to_owned());
         }
+
         let mut capabilities = serde_json::Map::new();
         capabilities.insert(
             "goog:chromeOptions".to_owned(),
             json!({"args": arguments, "binary": driver.chromium}),
         );
+
         let mut logs = json!({"browser": "ALL"});
         if options.record_network {
             logs["performance"] = json!("ALL");
         }
+
         capabilities.insert("goog:loggingPrefs".to_owned(), logs);
         let mut builder = ClientBuilder::new(HttpConnector::new());
         let client = builder
@@ -99,6 +104,7 @@ impl Browser {
             .ok()
             .flatten()
             .expect("a chromedriver session");
+
         Self {
             client,
             session,
@@ -187,12 +193,14 @@ impl Browser {
     /// Types into the focused element.
     pub async fn type_keys(&self, keys: &str) {
         use fantoccini::actions::{InputSource as _, KeyAction, KeyActions};
+
         let mut actions = KeyActions::new("keyboard".to_owned());
         for key in keys.chars() {
             actions = actions
                 .then(KeyAction::Down { value: key })
                 .then(KeyAction::Up { value: key });
         }
+
         self.client
             .perform_actions(actions)
             .await
@@ -311,6 +319,7 @@ impl Browser {
             .replace("::", "-");
         let path = self.save_screenshot(&format!("failed-{test}")).await;
         let lines = self.console_lines().await;
+
         panic!(
             "{message}\nscreenshot: {}\nthe browser's console: {lines:#?}",
             path.display()

@@ -32,6 +32,7 @@ pub async fn restore_job(console: &Console, job: &str) {
         .await
         .unwrap();
     let ended = console.run_bulk(&plan, RESTORE_TIMEOUT).await;
+
     assert_eq!(
         (ended.state, ended.done),
         (BulkState::Done, plan.count),

@@ -102,6 +102,7 @@ impl Console {
         if !config.is_empty() {
             crate::write_private_file(directory.path(), "zooscope.toml", config);
         }
+
         let command = command(directory.path());
         let (child, mut url) =
             process::spawn(command, &arguments, "127.0.0.1:0", directory.path()).await;
@@ -112,6 +113,7 @@ impl Console {
             nginx = Some(service);
             url = public_url;
         }
+
         Self {
             child,
             address,
@@ -143,6 +145,7 @@ impl Console {
         if self.is_running() {
             self.child.kill();
         }
+
         let mut command = crate::command(process::binary());
         command.envs(variables.iter().copied());
         (self.child, _) = process::spawn(
@@ -180,6 +183,7 @@ impl Console {
                 Err(self.log())
             }
         };
+
         eventually(
             "the console stops at the failpoint",
             Duration::from_secs(120),
@@ -263,6 +267,7 @@ impl Console {
         let status = Command::new("prlimit")
             .args(["--pid", &self.pid().to_string(), &limit])
             .status();
+
         assert!(
             status.expect("`prlimit` is installed").success(),
             "the limit is set"

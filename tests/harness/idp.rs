@@ -108,6 +108,7 @@ impl IdentityProvider {
             .route("/token", post(token))
             .with_state(idp.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
+
         idp
     }
 
@@ -175,10 +176,12 @@ impl IdentityProvider {
             }
             TokenSignature::Unsigned => ("none", "rsa"),
         };
+
         let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let header =
             json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
         let text = format!("{}.{}", encode(&header), encode(claims));
+
         let rsa = |pair: &RsaKeyPair| {
             let mut signature = vec![0; pair.public().modulus_len()];
             pair.sign(
@@ -190,11 +193,13 @@ impl IdentityProvider {
             .expect("a signature");
             signature
         };
+
         let hs256 = |key: &[u8]| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes())
                 .as_ref()
                 .to_vec()
         };
+
         let signature = match method {
             TokenSignature::Rsa | TokenSignature::Tampered => rsa(&KEYS.rsa),
             TokenSignature::WrongKey | TokenSignature::UnknownKeyId => rsa(&KEYS.wrong_rsa),
@@ -203,6 +208,7 @@ impl IdentityProvider {
             TokenSignature::HmacWithClientSecret => hs256(CLIENT_SECRET.as_bytes()),
             TokenSignature::Unsigned => Vec::new(),
         };
+
         let text = if method == TokenSignature::Tampered {
             let mut claims = claims.clone();
             claims["groups"] = json!(["zk"]);
@@ -241,6 +247,7 @@ async fn signing_keys(State(idp): State<IdentityProvider>) -> Json<Value> {
     let n = URL_SAFE_NO_PAD.encode(public.n);
     let e = URL_SAFE_NO_PAD.encode(public.e);
     let x = URL_SAFE_NO_PAD.encode(KEYS.ed25519.public_key());
+
     Json(json!({"keys": [
         {"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "rsa", "n": n, "e": e},
         {"kty": "OKP", "use": "sig", "alg": "EdDSA", "kid": "ed25519", "crv": "Ed25519", "x": x},
@@ -256,6 +263,7 @@ async fn token(
         StatusCode::BAD_REQUEST,
         Json(json!({"error": "invalid_grant"})),
     );
+
     let grant = form.get("code").and_then(|code| {
         let mut grants = idp.inner.grants.lock();
         let grant = grants.get(code).cloned();
@@ -265,6 +273,7 @@ async fn token(
             .and_modify(|grant| grant.challenge = "used".to_owned());
         grant
     });
+
     let verifier = form
         .get("code_verifier")
         .map(String::as_str)

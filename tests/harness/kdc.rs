@@ -106,6 +106,7 @@ impl Kdc {
             "enforce.auth.enabled=true",
             "enforce.auth.schemes=sasl,digest",
         ];
+
         Options {
             java,
             extra: extra.map(str::to_owned).into(),

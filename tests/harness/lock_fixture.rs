@@ -56,6 +56,7 @@ impl LockFixture {
                 .await;
             names.push(name);
         }
+
         names
     }
 
@@ -87,6 +88,7 @@ impl LockFixture {
                     .iter()
                     .filter_map(|waiter| expected_watch(path, waiter))
                     .collect();
+
                 let actual: BTreeMap<_, _> = expected
                     .keys()
                     .map(|session: &String| {
@@ -99,6 +101,7 @@ impl LockFixture {
                         )
                     })
                     .collect();
+
                 if expected == actual {
                     Ok(lock)
                 } else {
@@ -157,6 +160,7 @@ impl LockFixture {
                     .to_owned(),
             );
         }
+
         taken
     }
 
@@ -167,6 +171,7 @@ impl LockFixture {
             .command(json!({"do": "close", "object": names[0]}))
             .await;
         self.peer.start_acquiring(&names[1]).await;
+
         let waiting = self.session_of(&names[1]).await;
         eventually("the library watches the barrier", TIMEOUT, async || {
             let watches = self.watches().await;
@@ -177,6 +182,7 @@ impl LockFixture {
                 .ok_or(watches)
         })
         .await;
+
         self.assert_not_recognised(path).await;
         self.peer
             .command(json!({"do": "open", "object": names[0]}))
@@ -194,6 +200,7 @@ impl LockFixture {
             peer.start_acquiring(name).await;
             zookeeper::wait_for_children(&self.base.client().await, path, index + 1).await;
         }
+
         let lock = self.verified_lock(path).await;
         assert_eq!(
             (lock.kind, lock.held_by, lock.blocked),
@@ -204,21 +211,25 @@ impl LockFixture {
             "{}",
             lock.recipe
         );
+
         for waiter in &lock.waiters {
             assert_eq!(
                 waiter.waits_for.as_ref().unwrap().as_str(),
                 format!("{path}/ready")
             );
         }
+
         peer.start_acquiring(&names[2]).await;
         for name in &names {
             peer.wait_for_state(name, ObjectState::Holding).await;
         }
+
         let lock = self.verified_lock(path).await;
         assert_eq!(
             (lock.kind, lock.held_by, lock.blocked),
             (LockKind::Barrier, 3, 0)
         );
+
         for name in &names {
             peer.release(name).await.unwrap();
         }
@@ -236,6 +247,7 @@ impl LockFixture {
             None,
             "{path}"
         );
+
         assert_eq!(
             self.console()
                 .queue(path)
@@ -279,6 +291,7 @@ impl LockFixture {
                 _ => watches.push((line.to_owned(), BTreeSet::new())),
             }
         }
+
         watches.into_iter().collect()
     }
 
@@ -324,6 +337,7 @@ impl LockFixture {
     ) -> Plan {
         let before = self.object_states(paths).await;
         let (plan, _) = self.console().execute_action(action).await;
+
         // The reply waits until the mirror shows the outcome.
         for path in paths {
             for holder in self
@@ -340,6 +354,7 @@ impl LockFixture {
                 );
             }
         }
+
         let predicted = plan
             .effects
             .iter()
@@ -347,6 +362,7 @@ impl LockFixture {
         let predicted: BTreeSet<String> = predicted
             .map(|clause| session_in(&clause.sentence))
             .collect();
+
         let acquired = eventually(
             &format!("{predicted:?} acquire at {paths:?}"),
             TIMEOUT,
@@ -358,6 +374,7 @@ impl LockFixture {
                         .is_some_and(|(_, state)| *state == ObjectState::Holding);
                     (*state == ObjectState::Holding && !held).then(|| session.clone())
                 };
+
                 let acquired: BTreeSet<String> = states.iter().filter_map(new_holder).collect();
                 if predicted.is_subset(&acquired) {
                     Ok(acquired)
@@ -367,10 +384,12 @@ impl LockFixture {
             },
         )
         .await;
+
         assert_eq!(
             acquired, predicted,
             "{paths:?}: exactly the predicted clients acquire"
         );
+
         eventually("the mirror shows the new holders", TIMEOUT, async || {
             let mut shown = BTreeSet::new();
             for path in paths {
@@ -382,6 +401,7 @@ impl LockFixture {
                     .flat_map(|body| body.lock.holders);
                 shown.extend(holders.filter_map(|holder| Some(holder.session?.to_string())));
             }
+
             if predicted.is_subset(&shown) {
                 Ok(())
             } else {
@@ -389,12 +409,14 @@ impl LockFixture {
             }
         })
         .await;
+
         // The old holder is not notified.
         assert!(
             clause_codes(&plan).contains(&"old_holder_not_told"),
             "{:?}",
             plan.warnings
         );
+
         let report = self.peer.report().await;
         let old = old_holders
             .iter()
@@ -413,6 +435,7 @@ impl LockFixture {
                 );
             }
         }
+
         plan
     }
 
@@ -423,6 +446,7 @@ impl LockFixture {
             .release(object)
             .await
             .unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
+
         let lock = matching_lock(self.console(), &self.peer, path).await;
         assert_eq!(
             holder_paths(self, path).await,
@@ -450,6 +474,7 @@ impl LockFixture {
         let expected =
             "old_holder_not_told no_undo next_holder still_waiting old_release session_lives";
         assert_eq!(clause_codes(&plan).join(" "), expected);
+
         self.release_lost_lock(path, &names[0]).await;
         let plan = self.force_release(path, 0).await;
         assert!(
@@ -457,8 +482,10 @@ impl LockFixture {
                 .sentence
                 .contains(&self.session_of(&names[2]).await)
         );
+
         self.release_lost_lock(path, &names[1]).await;
         self.peer.release(&names[2]).await.unwrap();
+
         for name in &names {
             self.peer.hold(name).await;
             self.peer.release(name).await.unwrap();
@@ -473,10 +500,12 @@ impl LockFixture {
             .await;
         let first = self.force_release(path, 0).await;
         assert!(clause_codes(&first).contains(&"next_still_waits"));
+
         // The client still reports that it holds the lock, but its znode is gone.
         self.peer.release(&names[0]).await.unwrap();
         let second = self.force_release(path, 0).await;
         assert!(clause_codes(&second).contains(&"next_holder"));
+
         self.release_lost_lock(path, &names[1]).await;
         self.peer.release(&names[2]).await.unwrap();
 
@@ -492,10 +521,12 @@ impl LockFixture {
             2,
             "both readers"
         );
+
         self.release_lost_lock(path, &names[0]).await;
         for name in &names[1..3] {
             self.peer.release(name).await.unwrap();
         }
+
         self.peer
             .wait_for_state(&names[3], ObjectState::Holding)
             .await;

@@ -108,6 +108,7 @@ impl Peer {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log.reopen().expect("a log file"));
+
         let mut child =
             Child::spawn(&mut command).map_err(|error| format!("{library}: {error}; {hint}"))?;
         let pipe = child.process().stdin.take().expect("a pipe");
@@ -122,14 +123,17 @@ impl Peer {
                 let Some(id) = reply.get("id").and_then(Value::as_u64) else {
                     continue;
                 };
+
                 let sender = waiting.lock().remove(&id);
                 if let Some(sender) = sender {
                     let _ = sender.send(reply);
                 }
             }
+
             // The process has ended: dropping the senders wakes all waiting tasks.
             waiting.lock().clear();
         });
+
         let peer = Self {
             child,
             input: Mutex::new(Input { pipe, last_id: 0 }),
@@ -143,6 +147,7 @@ impl Peer {
                 log.trim().lines().last().unwrap_or("")
             ));
         }
+
         Ok(peer)
     }
 
@@ -157,6 +162,7 @@ impl Peer {
             self.pending.lock().insert(id, sender);
             writeln!(input.pipe, "{command}").map_err(|error| error.to_string())?;
         }
+
         let reply = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
         let reply = reply.map_err(|_| format!("no reply to {command}"))?;
         let reply = reply.map_err(|_| "the process ended".to_owned())?;

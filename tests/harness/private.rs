@@ -23,6 +23,7 @@ pub async fn client(connect: &str) -> Client {
         .auth("digest", b"app:example")
         .await
         .expect("the server accepts digest credentials");
+
     client
 }
 

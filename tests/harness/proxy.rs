@@ -60,6 +60,7 @@ impl Proxy {
             retry_period,
             ..State::default()
         });
+
         let stop = CancellationToken::new();
         let accepting = state.clone();
         let stopping = stop.clone();
@@ -75,6 +76,7 @@ impl Proxy {
                 });
             }
         });
+
         Self {
             address,
             state,
@@ -142,15 +144,18 @@ impl State {
         if self.refusing.load(Ordering::SeqCst) {
             return;
         }
+
         let mut generation = self.generation.subscribe();
         let Ok(outbound) = self.connect_to_target().await else {
             return;
         };
+
         self.connections.fetch_add(1, Ordering::SeqCst);
         // Otherwise small messages wait up to 40 ms for an acknowledgement.
         let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
         let (from_client, to_client) = inbound.into_split();
         let (from_target, to_target) = outbound.into_split();
+
         tokio::select! {
             () = self.forward(from_client, to_target, false) => {}
             () = self.forward(from_target, to_client, true) => {}
@@ -186,6 +191,7 @@ impl State {
                 }
             };
             let Ok(length @ 1..) = read else { return };
+
             let latency = self.latency_ms.load(Ordering::SeqCst);
             if latency > 0 {
                 tokio::time::sleep(Duration::from_millis(latency)).await;
@@ -235,6 +241,7 @@ mod tests {
         proxy.stall();
         let silence = tokio::time::timeout(Duration::from_millis(100), ping(&mut stream)).await;
         assert!(silence.is_err(), "a stalled proxy transmits nothing");
+
         proxy.heal();
         assert_eq!(
             stream.read(&mut [0; 8]).await.unwrap(),
@@ -247,11 +254,13 @@ mod tests {
             matches!(ping(&mut stream).await, Ok(0) | Err(_)),
             "a cut closes the connection"
         );
+
         let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
         assert!(
             matches!(ping(&mut refused).await, Ok(0) | Err(_)),
             "new connections are refused"
         );
+
         proxy.heal();
 
         proxy.lose_next_reply();
@@ -260,6 +269,7 @@ mod tests {
             matches!(ping(&mut refused).await, Ok(0) | Err(_)),
             "the connection of a lost reply is closed"
         );
+
         let mut accepted = TcpStream::connect(proxy.connect()).await.unwrap();
         assert_eq!(ping(&mut accepted).await.unwrap(), 4);
         assert_eq!(proxy.connections(), 3);

@@ -36,6 +36,7 @@ pub async fn create_items(client: &Client, path: &str, label: &str, count: usize
                 .add_create(&prefix, data.as_bytes(), &PERSISTENT_SEQUENTIAL)
                 .unwrap();
         }
+
         writer.commit().await.unwrap();
     }
 }
@@ -55,6 +56,7 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
                 },
             )
             .await;
+
             if let Some((data, _)) = read {
                 *found
                     .entry(String::from_utf8_lossy(&data).into_owned())
@@ -62,6 +64,7 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
             }
         }
     }
+
     found
 }
 

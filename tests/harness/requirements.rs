@@ -49,6 +49,7 @@ pub fn find_program(
     if let Some(path) = path_variable(variable) {
         return Ok(path);
     }
+
     let path = std::env::var_os("PATH").unwrap_or_default();
     names
         .iter()

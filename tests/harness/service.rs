@@ -32,6 +32,7 @@ impl Service {
         for (name, text) in files {
             crate::write_private_file(folder.path(), name, text);
         }
+
         let log = File::create(folder.path().join("log")).expect("a log file");
         command
             .args(words)
@@ -41,6 +42,7 @@ impl Service {
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a log file"))
             .stderr(log);
+
         let child = Child::spawn_in(&mut command, folder.path()).expect("the program starts");
         Self {
             _child: child,
@@ -65,6 +67,7 @@ impl Service {
                 .map(str::to_owned)
                 .ok_or(log)
         };
+
         eventually(&format!("the program prints {text}"), TIMEOUT, async || {
             find(self.log())
         })

@@ -56,11 +56,13 @@ impl ApiClient {
         if let Some(origin) = origin {
             request.headers_mut().insert("origin", value(origin));
         }
+
         let (socket, response) = connect_async(request).await?;
         assert_eq!(
             response.headers()["sec-websocket-protocol"],
             codec.subprotocol()
         );
+
         Ok(StreamClient {
             socket,
             codec,
@@ -95,6 +97,7 @@ impl StreamClient {
                     reason = Some(text);
                 }
             }
+
             (reason, code)
         });
         closed
@@ -156,6 +159,7 @@ impl StreamClient {
                 codec::Message::Binary(bytes) => bytes.len(),
                 codec::Message::Text(text) => text.len(),
             };
+
             return message;
         }
     }
@@ -167,6 +171,7 @@ impl StreamClient {
             ServerFrame::Delta { .. } => self.counts.deltas += 1,
             _ => {}
         }
+
         let received = self.replica.receive(frame);
         match &received {
             FrameOutcome::Other(ServerFrame::Heartbeat { at, .. }) => {
@@ -175,6 +180,7 @@ impl StreamClient {
             FrameOutcome::Resubscribe(frame) => self.send(&frame.clone()).await,
             _ => {}
         }
+
         received
     }
 

@@ -67,6 +67,7 @@ impl CertificateAuthority {
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
+
         let key = KeyPair::generate().expect("a key");
         let certificate = params
             .signed_by(&key, &self.issuer)
@@ -75,6 +76,7 @@ impl CertificateAuthority {
         let write = |kind: &str, text: &str| {
             crate::write_private_file(self.folder.path(), &format!("{name}-{kind}.pem"), text)
         };
+
         CertificateFiles {
             combined: write("both", &format!("{}{certificate}", key.serialize_pem())),
             certificate: write("certificate", &certificate),
@@ -88,6 +90,7 @@ impl CertificateAuthority {
             params.not_before = date_time_ymd(2001, 1, 1);
             params.not_after = date_time_ymd(2002, 1, 1);
         }
+
         let key = KeyPair::generate().expect("a key");
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
         crate::install_tls_provider();
@@ -131,6 +134,7 @@ impl TlsServer {
                     let Ok(server) = TcpStream::connect(&target).await else {
                         return;
                     };
+
                     let (mut from_client, mut to_client) = tokio::io::split(stream);
                     let (mut from_server, mut to_server) = server.into_split();
                     let forward_requests = async {
@@ -142,6 +146,7 @@ impl TlsServer {
                             }
                         }
                     };
+
                     tokio::select! {
                         () = forward_requests => {}
                         _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
@@ -150,6 +155,7 @@ impl TlsServer {
                 tokio::spawn(async move { cancel.run_until_cancelled(forward).await });
             }
         });
+
         Self {
             address,
             received,

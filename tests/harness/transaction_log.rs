@@ -39,6 +39,7 @@ fn read_transaction_log(server: &Path) -> LogState {
             Some((i64::from_str_radix(zxid, 16).ok()?, path.clone()))
         })
         .collect();
+
     logs.sort();
     let mut state = LogState::default();
     for (_, log) in logs {
@@ -47,6 +48,7 @@ fn read_transaction_log(server: &Path) -> LogState {
             .apply_log(&bytes)
             .unwrap_or_else(|| panic!("{} is not a transaction log", log.display()));
     }
+
     state
 }
 
@@ -74,17 +76,21 @@ impl LogState {
         let mut reader = Reader(log);
         (reader.take(4)? == b"ZKLG").then_some(())?;
         reader.take(12)?;
+
         loop {
             // The file is padded with zeros.
             if reader.0.len() < 12 || reader.0[..12] == [0; 12] {
                 return Some(());
             }
+
             reader.take(8)?;
             let transaction = reader.bytes()?;
             reader.take(1)?;
+
             let mut transaction = Reader(transaction);
             let session = transaction.long()?;
             transaction.int()?;
+
             let zxid = transaction.long()?;
             transaction.long()?;
             let kind = transaction.int()?;
@@ -106,11 +112,13 @@ impl LogState {
             _ if CREATE.contains(&kind) => {
                 let path = body.text()?;
                 body.bytes()?;
+
                 for _ in 0..body.int()? {
                     body.int()?;
                     body.text()?;
                     body.text()?;
                 }
+
                 let ephemeral = body.take(1)? == [1];
                 self.existing
                     .insert(path, (zxid, if ephemeral { session } else { 0 }));
@@ -140,6 +148,7 @@ impl LogState {
             }
             _ => {}
         }
+
         Some(())
     }
 }

@@ -36,10 +36,12 @@ pub async fn assert_matches_tree(
                 )
             })
             .collect();
+
         let mirrored = mirrored_tree(console, root).await;
         if walked == mirrored {
             return Ok(());
         }
+
         let differences: Vec<_> = walked
             .keys()
             .chain(mirrored.keys())
@@ -53,6 +55,7 @@ pub async fn assert_matches_tree(
             })
             .take(5)
             .collect();
+
         Err(format!(
             "{} read, {} mirrored, {differences:#?}",
             walked.len(),
@@ -75,17 +78,20 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
         else {
             return found;
         };
+
         found.insert(
             root.to_owned(),
             (row.czxid.0, row.version, row.data_length, row.num_children),
         );
     }
+
     while let Some(directory) = directories.pop() {
         for row in console.children(&directory).await {
             let path = format!("{}/{}", directory.trim_end_matches('/'), row.name);
             if path == "/zookeeper" {
                 continue;
             }
+
             found.insert(
                 path.clone(),
                 (row.czxid.0, row.version, row.data_length, row.num_children),
@@ -95,6 +101,7 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
             }
         }
     }
+
     found
 }
 

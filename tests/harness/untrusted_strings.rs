@@ -26,6 +26,7 @@ pub fn untrusted_strings() -> Vec<String> {
         strings.push(format!("{prefix}<img src=x onerror=harmed=1>"));
         strings.push(format!("{prefix}<svg onload=alert(1)>"));
     }
+
     for event in [
         "onclick",
         "onfocus autofocus",
@@ -37,6 +38,7 @@ pub fn untrusted_strings() -> Vec<String> {
         strings.push(format!("\" {event}=\"harmed=1"));
         strings.push(format!("<details open {event}=harmed=1>"));
     }
+
     for url in [
         "javascript:harmed=1",
         "JaVaScRiPt:harmed=1",
@@ -49,6 +51,7 @@ pub fn untrusted_strings() -> Vec<String> {
         strings.push(format!("<a data-evil href=\"{url}\">x</a>"));
         strings.push(format!("<iframe data-evil src=\"{url}\"></iframe>"));
     }
+
     for text in [
         "<style>*{display:none}</style>",
         "<link rel=stylesheet href=//evil.test>",
@@ -115,9 +118,11 @@ pub fn untrusted_strings() -> Vec<String> {
     ] {
         strings.push(text.to_owned());
     }
+
     for c in invisible_characters() {
         strings.push(format!("pay{c}ments"));
     }
+
     strings.push("\u{202e}gpj.exe\u{202c}".to_owned());
     strings.push("\u{2067}admin\u{2069} of \u{2066}b\u{2069}".to_owned());
     strings.push("\u{1b}[31mred\u{1b}[0m\u{7}\u{8}\u{8}".to_owned());
@@ -129,6 +134,7 @@ pub fn untrusted_strings() -> Vec<String> {
     strings.push("<b data-evil>".repeat(60));
     strings.push("x".repeat(4_000));
     strings.push("\u{90ae}".repeat(900));
+
     let mut seen = std::collections::BTreeSet::new();
     strings.retain(|text| seen.insert(text.clone()));
     strings

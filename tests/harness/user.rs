@@ -21,12 +21,14 @@ pub const PASSWORD: &str = "correct horse battery";
 /// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an approver.
 pub fn users_config(users: &[(&str, Role, bool)]) -> String {
     static HASH: LazyLock<Phc> = LazyLock::new(|| Phc::hash(PASSWORD).expect("a hash"));
+
     let user = |(name, role, approver): &(&str, Role, bool)| {
         format!(
             "[[auth.user]]\nname = '{name}'\npassword = '{}'\nrole = '{role}'\napprover = {approver}\n",
             HASH.as_str()
         )
     };
+
     format!(
         "[auth]\nmode = 'static'\n{}",
         users.iter().map(user).collect::<String>()
@@ -42,6 +44,7 @@ impl ApiClient {
         if reply.status != 200 {
             return Err(reply);
         }
+
         Ok((
             self.with_cookie(session_cookie(&reply).expect("a cookie")),
             reply,

@@ -30,6 +30,7 @@ pub async fn eventually<T, R: Debug>(
                 );
             }
         }
+
         // Long waits poll less often. This adds at most 2 % to a measured time.
         tokio::time::sleep((start.elapsed() / 50).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL))
             .await;
@@ -44,6 +45,7 @@ pub(crate) async fn wait_for_output<T: Send + 'static>(
 ) -> Option<T> {
     let output = child.process().stdout.take().expect("a pipe");
     let (sender, receiver) = mpsc::sync_channel(1);
+
     // Reads until the end, so that the process never blocks on a full pipe.
     std::thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
@@ -52,6 +54,7 @@ pub(crate) async fn wait_for_output<T: Send + 'static>(
             }
         }
     });
+
     tokio::task::spawn_blocking(move || receiver.recv_timeout(limit))
         .await
         .ok()?

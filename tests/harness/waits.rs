@@ -56,6 +56,7 @@ pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
         .iter()
         .map(|(waiter, blocker)| ((*waiter).to_owned(), (*blocker).to_owned()))
         .collect();
+
     let edges = || async {
         let graph = get_waits(fixture).await;
         let edges = graph
@@ -64,6 +65,7 @@ pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
             .map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
         (edges.collect::<BTreeSet<_>>(), graph.deadlocks)
     };
+
     eventually(
         "the wait graph has the expected edges",
         TIMEOUT,
@@ -77,6 +79,7 @@ pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
         },
     )
     .await;
+
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/later", b"").await;
     fixture.console.wait_for_znode("/later").await;
@@ -94,6 +97,7 @@ pub async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Fin
                     .path()
                     .is_some_and(|path| path.as_str() == queue)
         };
+
         list.rows
             .iter()
             .find(|finding| matches(finding))

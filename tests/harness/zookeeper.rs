@@ -92,6 +92,7 @@ pub async fn put(client: &Client, path: &str, data: &[u8]) {
             .await
             .expect("the parents are created");
     }
+
     match client.create(path, data, &PERSISTENT).await {
         Ok(_) => {}
         Err(ZooKeeperError::NodeExists) => {
@@ -130,10 +131,12 @@ pub async fn create_children(
     data: &[u8],
 ) {
     const BATCH_SIZE: usize = 1_000;
+
     client
         .mkdir(directory, &PERSISTENT)
         .await
         .expect("the directory is created");
+
     let batches = (0..count).step_by(BATCH_SIZE).map(|start| async move {
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + BATCH_SIZE) {
@@ -144,6 +147,7 @@ pub async fn create_children(
         }
         writer.commit().await.expect("a batch of znodes is created");
     });
+
     stream::iter(batches)
         .buffer_unordered(4)
         .collect::<Vec<()>>()
@@ -175,6 +179,7 @@ pub struct WalkedZnode {
 /// Reads a tree level by level. Skips `/zookeeper`, and znodes that are deleted meanwhile.
 pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> {
     const BATCH_SIZE: usize = 500;
+
     let mut znodes = BTreeMap::new();
     let mut level = vec![root.to_owned()];
     while !level.is_empty() {
@@ -185,6 +190,7 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
                 reader.add_get_data(path).expect("a valid path");
                 reader.add_get_children(path).expect("a valid path");
             }
+
             let results = reader.commit().await.expect("a batch is read");
             for (path, pair) in paths.iter().zip(results.chunks(2)) {
                 if let [
@@ -199,13 +205,16 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
                             data: data.clone(),
                         },
                     );
+
                     let parent = path.trim_end_matches('/');
                     let children = children.iter().map(|child| format!("{parent}/{child}"));
                     next.extend(children.filter(|child| child != "/zookeeper"));
                 }
             }
         }
+
         level = next;
     }
+
     znodes
 }

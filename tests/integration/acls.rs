@@ -44,6 +44,7 @@ async fn password_gives_access_until_acl_is_restored() {
     let client = fixture.client().await;
     let console = &fixture.console;
     zookeeper::put(&client, "/app/config", b"data").await;
+
     // The console has no user, so it needs READ and ADMIN for everyone.
     let acl = [
         entry("world", "anyone", 17),
@@ -52,6 +53,7 @@ async fn password_gives_access_until_acl_is_restored() {
     let action = set_acl(console, "/app/config", &acl).await;
     let plan = console.wait_for_plan(&action).await;
     assert!(!serde_json::to_string(&plan).unwrap().contains(PASSWORD));
+
     let executed = console.execute_plan(&plan, "password").await.unwrap();
     assert_eq!(executed.refusal, None);
 
@@ -61,6 +63,7 @@ async fn password_gives_access_until_acl_is_restored() {
             .await
             .map(drop)
     };
+
     assert_eq!(create(&client, "a").await, Err(Error::NoAuth));
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let connector = connector.with_auth("digest", format!("ana:{PASSWORD}").as_bytes());
@@ -75,6 +78,7 @@ async fn password_gives_access_until_acl_is_restored() {
         RefusalCode::Changed,
         "the ACL has another version"
     );
+
     let lockout = set_acl(console, "/app/config", &[entry("world", "anyone", 15)]).await;
     assert_eq!(
         refusal_code(console, &lockout).await,
@@ -103,6 +107,7 @@ async fn check_secrets(console: &Console, audit_id: &str) {
             "{url}: {text}"
         );
     }
+
     for file in ["audit.db", "audit.db-wal"] {
         let bytes = std::fs::read(console.data_dir().join(file)).unwrap_or_default();
         assert!(
@@ -120,6 +125,7 @@ async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> BulkReques
         acl: acl.to_vec(),
     };
     let tree = console.wait_for_target(path).await;
+
     BulkRequest {
         action,
         select: Selection::Tree(SelectedTree { tree }),
@@ -151,6 +157,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let fixture = Fixture::start().await;
     let client = fixture.client().await;
     let console = &fixture.console;
+
     // The job needs two batches, of 1,000 and 51 znodes.
     zookeeper::create_children(&client, "/app/tree", "node", 1_050, b"data").await;
     let acl = [
@@ -169,6 +176,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     .await;
     let text = serde_json::to_string(&plan).unwrap();
     assert!(!text.contains(PASSWORD) && !text.contains(HASH), "{text}");
+
     let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
     assert_eq!(
         console.plan_bulk(&lockout).await.unwrap_err().code,
@@ -187,6 +195,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         .start_bulk(&plan.digest, &confirmation("1051", "stopped"))
         .await
         .unwrap();
+
     console.wait_for_failpoint().await;
     client.set_acl(changed[1], &other_acl, None).await.unwrap();
     let stopping = console
@@ -196,6 +205,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         )
         .await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
+
     console.disarm_failpoint();
     let progress = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
@@ -206,6 +216,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     );
     assert_eq!((progress.changed, progress.failed), (2, 0));
     assert_eq!(count_user_acls(&client, "/app/tree").await, 998);
+
     check_secrets(
         console,
         progress
@@ -233,6 +244,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         restored.results
     );
     assert_eq!(count_user_acls(&client, "/app/tree").await, 0);
+
     for path in changed {
         assert_eq!(
             client.get_acl(path).await.unwrap().0,
@@ -250,6 +262,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         complete.because
     );
     assert_eq!(count_user_acls(&client, "/app/tree").await, 1_051);
+
     let stale = console.plan_bulk(&request).await.unwrap_err();
     assert_eq!(
         stale.code,
@@ -276,9 +289,11 @@ async fn interrupted_change_gets_an_outcome() {
                 .execution_request(&plan.digest, &confirmation(&plan.confirm.expected, point))
                 .send(),
         );
+
         console.wait_for_failpoint().await;
         console.crash().await;
         console.wait_until_live(TIMEOUT).await;
+
         let found = eventually("the outcome is known", TIMEOUT, async || {
             let items = console.audit().await.items;
             let mut entries_of_path = items
@@ -289,6 +304,7 @@ async fn interrupted_change_gets_an_outcome() {
                 .ok_or(())
         })
         .await;
+
         assert_eq!(found, outcome);
         assert_eq!(
             client.get_acl(&path).await.unwrap().0.len(),

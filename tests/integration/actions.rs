@@ -21,11 +21,13 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
+
     for name in ["a", "b"] {
         kazoo
             .create_client(name, "Lock", "/r/lock", json!({}))
             .await;
     }
+
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
     let lock = wait_for_waiters(console, "/r/lock", 1).await;
@@ -41,6 +43,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
         refused(release_action(waiter)).await.code,
         RefusalCode::NotHolder
     );
+
     other.path = ZnodePath::parse("/nowhere").unwrap();
     assert_eq!(
         refused(release_action(&other)).await.code,
@@ -54,6 +57,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
         let digest = plan.digest.clone();
         async move { console.execute(&digest, &execute).await.unwrap_err().code }
     };
+
     assert_eq!(
         refusal_after(|execute| execute.confirm = "00000000".into()).await,
         RefusalCode::NotConfirmed
@@ -70,6 +74,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
         refusal_after(|execute| execute.idempotency_key = "no/slash".into()).await,
         RefusalCode::BadRequest
     );
+
     let unknown = console
         .execute(&"0".repeat(64), &confirmation(&plan.confirm.expected, "x"))
         .await
@@ -84,6 +89,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     kazoo.release("a").await.unwrap();
     kazoo.wait_for_state("b", ObjectState::Holding).await;
     matching_lock(console, &kazoo, "/r/lock").await;
+
     let late = console.execute_plan(&plan, "late").await.unwrap_err();
     assert_eq!((late.status, late.code), (409, RefusalCode::Changed));
     assert_eq!(
@@ -97,12 +103,14 @@ async fn repeated_execution_returns_first_outcome() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
+
     for name in ["a", "b", "c"] {
         kazoo
             .create_client(name, "Lock", "/once/lock", json!({}))
             .await;
         kazoo.start_acquiring(name).await;
     }
+
     let lock = wait_for_waiters(console, "/once/lock", 2).await;
     let plan = console
         .plan(&release_action(&lock.holders[0]))
@@ -112,12 +120,14 @@ async fn repeated_execution_returns_first_outcome() {
     let first = console.execute(&plan.digest, &request).await.unwrap();
     let again = console.execute(&plan.digest, &request).await.unwrap();
     assert_eq!(first, again);
+
     wait_for_waiters(console, "/once/lock", 1).await;
 
     let audit = console.audit().await.items;
     let [outcome, intent] = audit.as_slice() else {
         panic!("{audit:#?}")
     };
+
     assert_eq!(
         (intent.phase, outcome.phase),
         (AuditPhase::Intent, AuditPhase::Outcome)
@@ -131,6 +141,7 @@ async fn repeated_execution_returns_first_outcome() {
         (intent.reason.as_deref(), outcome.outcome.as_deref()),
         (Some("requested by a test"), Some("done"))
     );
+
     let client = fixture.client().await;
     let (marker, _) = client
         .get_data(&format!("/zooscope/ops/{}", first.audit_id))
@@ -146,6 +157,7 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.connect_client("p").await;
+
     for (object, kind, path, items) in [
         ("q", "Queue", "/q/plain", "/q/plain"),
         ("lq", "LockingQueue", "/q/locking", "/q/locking/entries"),
@@ -154,10 +166,12 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
         for data in ["one", "two", "three"] {
             kazoo.put(object, data).await;
         }
+
         zookeeper::wait_for_children(&client, items, 3).await;
         let item = &console.wait_for_items(path, 3).await[0];
         let (data, stat) = client.get_data(item.path.as_str()).await.unwrap();
         assert_eq!(stat.czxid, item.czxid.0);
+
         let (_, executed) = console.execute_action(&requeue_action(item)).await;
         let created = executed.created.unwrap();
         assert!(
@@ -178,6 +192,7 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
             item.name.len(),
             "the name has the same length"
         );
+
         // On a busy machine, the response is sent before the mirror shows the result.
         eventually("it is the last of three items", TIMEOUT, async || {
             let paths: Vec<_> = console
@@ -186,6 +201,7 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
                 .into_iter()
                 .map(|item| item.path)
                 .collect();
+
             if paths.len() == 3 && paths.last() == Some(&created) {
                 Ok(())
             } else {
@@ -204,6 +220,7 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
             .ok_or(())
     })
     .await;
+
     let problem = console.plan(&requeue_action(&taken)).await.unwrap_err();
     assert_eq!((problem.status, problem.code), (409, RefusalCode::Taken));
     assert!(kazoo.finish("lq").await);
@@ -218,9 +235,11 @@ async fn item_taken_after_planning_is_not_moved() {
         .create_client("lq", "LockingQueue", "/race/queue", json!({}))
         .await;
     kazoo.put("lq", "only").await;
+
     let items = console.wait_for_items("/race/queue", 1).await;
     let plan = console.plan(&requeue_action(&items[0])).await.unwrap();
     assert_eq!(kazoo.take("lq").await, "only");
+
     // Either the mirror or the transaction notices it.
     let taken = match console.execute_plan(&plan, "race").await {
         Ok(executed) => {
@@ -240,6 +259,7 @@ async fn lost_reply_is_resolved_by_marker() {
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.create_client("q", "Queue", "/lost", json!({})).await;
+
     for round in 0..6_u64 {
         kazoo.put("q", &format!("item {round}")).await;
         zookeeper::wait_for_children(&client, "/lost", usize::try_from(round + 1).unwrap()).await;
@@ -248,15 +268,18 @@ async fn lost_reply_is_resolved_by_marker() {
             .await
             .remove(0);
         console.wait_until_live(TIMEOUT).await;
+
         let plan = console.plan(&requeue_action(&item)).await.unwrap();
         let key = format!("lost-{round}");
         let executing = console.execute_plan(&plan, &key);
+
         // At different moments of the execution.
         let cutting = async {
             tokio::time::sleep(Duration::from_millis(round * 3)).await;
             proxy.lose_next_reply();
         };
         let (result, ()) = tokio::join!(executing, cutting);
+
         let exists = client
             .check_stat(item.path.as_str())
             .await
@@ -279,14 +302,17 @@ async fn lost_reply_is_resolved_by_marker() {
             Ok(unknown) => panic!("round {round}: the outcome is known: {unknown:?}"),
         }
         zookeeper::wait_for_children(&client, "/lost", usize::try_from(round + 1).unwrap()).await;
+
         console.wait_until_live(TIMEOUT).await;
     }
+
     let audit = console.audit().await.items;
     let is_open = |id: &str| {
         !audit
             .iter()
             .any(|entry| entry.audit_id == id && entry.phase == AuditPhase::Outcome)
     };
+
     assert!(
         audit.iter().all(|entry| !is_open(&entry.audit_id)),
         "every intent has an outcome"
@@ -298,6 +324,7 @@ async fn read_only_or_stale_console_refuses_actions() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("a", "/ro/lock").await;
+
     let lock = wait_for_waiters(&fixture.console, "/ro/lock", 0).await;
     let action = release_action(&lock.holders[0]);
     let read_only = Console::start_with(
@@ -306,6 +333,7 @@ async fn read_only_or_stale_console_refuses_actions() {
     )
     .await;
     read_only.wait_until_live(TIMEOUT).await;
+
     let problem = read_only.plan(&action).await.unwrap_err();
     assert_eq!((problem.status, problem.code), (403, RefusalCode::ReadOnly));
 
@@ -320,6 +348,7 @@ async fn read_only_or_stale_console_refuses_actions() {
         other => Err(other),
     })
     .await;
+
     let problem = fixture
         .console
         .execute_plan(&plan, "stale")

@@ -28,17 +28,20 @@ async fn bodies_match_api_contract() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
+
     for name in ["a", "b"] {
         kazoo
             .create_client(name, "Lock", "/app/lock", json!({}))
             .await;
     }
+
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
     kazoo
         .create("a", "q", "Queue", "/app/queue", json!({}))
         .await;
     kazoo.put("q", "hello").await;
+
     let get = async |path: &str| console.get_json::<Value>(path).await;
     let lock = eventually("both are shown", TIMEOUT, async || {
         let page = get("/clusters/test/locks").await;
@@ -49,6 +52,7 @@ async fn bodies_match_api_contract() {
         }
     })
     .await;
+
     assert_has(
         &lock,
         "path kind recipe confidence capacity holders waiters blocked held_ms longest_wait_ms findings",
@@ -65,6 +69,7 @@ async fn bodies_match_api_contract() {
         "several libraries share this layout"
     );
     assert!(lock["held_ms"].is_u64() && lock["longest_wait_ms"].is_u64());
+
     let holder = &lock["holders"][0];
     let waiter = &lock["waiters"][0];
     assert_has(
@@ -99,6 +104,7 @@ async fn bodies_match_api_contract() {
         &clusters[0],
         "name connect status server_version session znodes revision stale_ms error",
     );
+
     let queue = get("/clusters/test/queues/at?path=/app/queue").await;
     assert_has(
         &queue,
@@ -108,12 +114,14 @@ async fn bodies_match_api_contract() {
         (&queue["recipe"], &queue["depth"]),
         (&json!("kazoo.Queue"), &json!(1))
     );
+
     let items = get("/clusters/test/queues/items?path=/app/queue").await;
     assert_has(
         &items["items"][0],
         "path name sequence priority not_before size created age_ms taken_by preview",
     );
     assert_eq!(items["items"][0]["preview"], "aGVsbG8=", "data is base64");
+
     let node = get("/clusters/test/node?path=/app/lock").await;
     assert_has(&node, "path stat data acl recipe");
     assert_has(
@@ -124,12 +132,14 @@ async fn bodies_match_api_contract() {
         node["acl"][0],
         json!({"scheme": "world", "id": "anyone", "permissions": 31})
     );
+
     let children = get("/clusters/test/children?path=/app&sort=descendants&values=true").await;
     assert_has(&children, "revision total items next sort");
     assert_has(
         &children["items"][0],
         "name created version data_length descendants subtree_bytes value",
     );
+
     let search = get("/clusters/test/search?q=data:hello").await;
     assert_has(
         &search,
@@ -140,12 +150,14 @@ async fn bodies_match_api_contract() {
         search["items"][0]["data"],
         json!({"before": "", "matched": "hello", "after": ""})
     );
+
     let events = get("/clusters/test/events").await;
     assert_has(&events, "events dropped newest");
     assert_has(
         &events["events"][0],
         "seq at kind path zxid previous_zxid note",
     );
+
     let timeline: Value = console
         .wait_for_json("/clusters/test/history/lock?path=/app/lock", |_| true)
         .await;
@@ -163,6 +175,7 @@ async fn bodies_match_api_contract() {
         "at",
     );
     assert!(get("/clusters/test/deadlocks").await.is_array());
+
     let contention = get("/clusters/test/history/contention").await;
     assert_has(&contention, "from to column_ms total rows left_out gaps");
     assert!(
@@ -176,6 +189,7 @@ async fn bodies_match_api_contract() {
     let action = json!({"type": "release", "path": holder["path"], "czxid": holder["czxid"], "version": holder["version"], "session": holder["session"]});
     let plan: Value = console.post("/clusters/test/plans", &action).await.json();
     assert_has(&plan, "digest action steps guards warnings effects");
+
     let digest = plan["digest"].as_str().unwrap();
     let confirm = &plan["confirm"]["expected"];
     let body = json!({"reason": "contract", "idempotency_key": "contract", "confirm": confirm});
@@ -193,6 +207,7 @@ async fn pages_are_stable_while_rows_change() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/paged", "n", 100, b"").await;
     fixture.console.wait_for_znode("/paged/n000099").await;
+
     let names = async |after: &str, limit: u32| {
         let page: Value = fixture
             .console
@@ -206,9 +221,11 @@ async fn pages_are_stable_while_rows_change() {
             .collect();
         (names, page["next"].as_str().map(str::to_owned))
     };
+
     let (first, next) = names("", 40).await;
     let next = next.unwrap();
     assert_eq!((first.len(), first.last()), (40, Some(&next)));
+
     // Delete the row of the cursor, and add one before it.
     client
         .delete(&format!("/paged/{next}"), None)
@@ -224,6 +241,7 @@ async fn pages_are_stable_while_rows_change() {
         }
     })
     .await;
+
     let (second, _) = names(&format!("&after={next}"), 1_000).await;
     assert_eq!(second.len(), 60, "no row is repeated or missing");
     assert_eq!(second[0], "n000040");

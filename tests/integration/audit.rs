@@ -82,6 +82,7 @@ async fn action_is_logged_before_and_after() {
     let fixture = AuditFixture::start().await;
     zookeeper::put(&fixture.client, "/app/locks/open", b"").await;
     zookeeper::put(&fixture.client, "/app/locks/secret/s", b"").await;
+
     let data = b"twenty bytes of data".as_slice();
     let held = fixture.create_sequential("/app/locks/open/m-", data).await;
     let secret = fixture
@@ -105,6 +106,7 @@ async fn action_is_logged_before_and_after() {
             .unwrap();
         assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
         assert!(!fixture.exists(holder).await);
+
         let logged: AuditAction = fixture
             .console
             .get_json(&format!("/audit/{}", executed.audit_id))
@@ -118,11 +120,13 @@ async fn action_is_logged_before_and_after() {
                 AuditPhase::Outcome
             ]
         );
+
         for entry in &logged.lines {
             assert_eq!(
                 (entry.kind.as_str(), entry.path.as_deref()),
                 ("release", Some(holder.as_str()))
             );
+
             let identity = entry.identity.unwrap();
             assert_eq!((identity.czxid, identity.session), (target.czxid, None));
             assert_eq!(
@@ -131,15 +135,18 @@ async fn action_is_logged_before_and_after() {
             );
             assert_eq!(entry.address.unwrap().to_string(), "127.0.0.1");
         }
+
         assert_eq!(logged.lines[2].outcome.as_deref(), Some("done"));
         let [snapshot] = logged.snapshots.as_slice() else {
             panic!("{:?}", logged.snapshots)
         };
+
         assert_eq!(
             (snapshot.path.as_str(), snapshot.stat.czxid),
             (holder.as_str(), target.czxid)
         );
         assert_eq!(snapshot.acl[0].permissions, 31);
+
         let shown: &[u8] = if key == "secret" { b"" } else { &data[..16] };
         assert_eq!(
             (
@@ -151,6 +158,7 @@ async fn action_is_logged_before_and_after() {
         );
         ids.push(executed.audit_id);
     }
+
     let secret = fixture
         .console
         .get(&format!("/audit/{}", ids[1]))
@@ -161,6 +169,7 @@ async fn action_is_logged_before_and_after() {
     // The server is still running.
     let (code, output) = verify_log(&fixture.console.data_dir()).await;
     assert_eq!(code, Some(0), "{output}");
+
     let newest = fixture.console.audit().await.items.remove(0);
     assert!(
         output.contains(&format!(
@@ -169,6 +178,7 @@ async fn action_is_logged_before_and_after() {
         )),
         "{output}"
     );
+
     let unknown = fixture.console.get("/audit/0000").await;
     assert_eq!(
         (unknown.status, unknown.problem().code),
@@ -187,9 +197,11 @@ async fn open_intents_are_resolved_after_crash() {
         let plan = fixture.requeue_plan(&item).await;
         let body = confirmation(&plan.confirm.expected, &format!("killed-{round}"));
         let request = fixture.console.execution_request(&plan.digest, &body);
+
         // Cut the connection either before the transaction is sent, or after it was committed and before its reply.
         let committed = round % 2 == 1;
         proxy.delay(Duration::from_millis(if committed { 100 } else { 15 }));
+
         let sent = tokio::spawn(request.send());
         if committed {
             eventually("the transaction is committed", TIMEOUT, async || {
@@ -203,6 +215,7 @@ async fn open_intents_are_resolved_after_crash() {
         } else {
             tokio::time::sleep(Duration::from_millis(20 + 30 * round)).await;
         }
+
         proxy.stall();
         eventually("the intent is in the log", TIMEOUT, async || {
             let lines = fixture.console.audit().await.items;
@@ -213,6 +226,7 @@ async fn open_intents_are_resolved_after_crash() {
             }
         })
         .await;
+
         fixture.console.kill();
         assert!(sent.await.unwrap().is_err(), "the client got no reply");
         proxy.delay(Duration::ZERO);
@@ -220,6 +234,7 @@ async fn open_intents_are_resolved_after_crash() {
         proxy.heal();
         fixture.console.restart().await;
         fixture.console.wait_until_live(TIMEOUT).await;
+
         let outcome = eventually("the outcome is in the log", TIMEOUT, async || {
             let page: AuditPage = fixture
                 .console
@@ -231,6 +246,7 @@ async fn open_intents_are_resolved_after_crash() {
                 .ok_or(page)
         })
         .await;
+
         let exists = fixture.exists(&item).await;
         assert_eq!(
             outcome,
@@ -238,6 +254,7 @@ async fn open_intents_are_resolved_after_crash() {
             "round {round}"
         );
         assert_eq!(exists, !committed, "round {round}");
+
         zookeeper::wait_for_children(
             &fixture.client,
             "/app/jobs",
@@ -259,15 +276,18 @@ async fn altered_or_truncated_log_fails_verification() {
         let plan = fixture.requeue_plan(&item).await;
         let mut request = confirmation(&plan.confirm.expected, key);
         request.reason = format!("the reason of {key}");
+
         fixture
             .console
             .execute(&plan.digest, &request)
             .await
             .unwrap();
     }
+
     let folder = fixture.console.data_dir();
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(0), "{output}");
+
     let expected = output.split("--expect ").nth(1).unwrap().trim().to_owned();
     fixture.console.kill();
 
@@ -277,6 +297,7 @@ async fn altered_or_truncated_log_fails_verification() {
         .iter()
         .map(|file| std::fs::read(file).unwrap())
         .collect();
+
     let needle = b"the reason of one";
     let mut found = 0;
     for (file, bytes) in files.iter().zip(&originals) {
@@ -289,6 +310,7 @@ async fn altered_or_truncated_log_fails_verification() {
             let mut flipped = bytes.clone();
             flipped[offset] ^= 1;
             std::fs::write(file, flipped).unwrap();
+
             let (code, output) = verify_log(&folder).await;
             assert_eq!(
                 code,
@@ -297,12 +319,14 @@ async fn altered_or_truncated_log_fails_verification() {
                 file.display()
             );
             assert!(output.contains("the chain breaks at entry "), "{output}");
+
             for (file, bytes) in files.iter().zip(&originals) {
                 std::fs::write(file, bytes).unwrap();
             }
             std::fs::remove_file(folder.join("audit.db-shm")).ok();
         }
     }
+
     assert!(found > 0, "the reason is in the files");
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(0), "the restored files are valid: {output}");
@@ -310,9 +334,11 @@ async fn altered_or_truncated_log_fails_verification() {
     // Without `audit.head` only a hash that was kept elsewhere reveals the loss.
     std::fs::remove_file(&files[1]).unwrap();
     std::fs::remove_file(folder.join("audit.db-shm")).ok();
+
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(1), "{output}");
     std::fs::remove_file(folder.join("audit.head")).unwrap();
+
     let arguments = [
         "audit",
         "verify",
@@ -323,6 +349,7 @@ async fn altered_or_truncated_log_fails_verification() {
     ];
     let (code, output) = run_command(&arguments).await;
     assert_eq!(code, Some(1), "{output}");
+
     let invalid = ["audit", "verify", "--expect", "seven"];
     assert_eq!(run_command(&invalid).await.0, Some(2));
     let nowhere = ["audit", "verify", "--data-dir", "/nowhere"];
@@ -338,23 +365,27 @@ async fn export_matches_audit_page() {
         "a \"quote\", a \u{1b}[31mcolour\u{7} and \u{202e}turned",
         "\u{b}@SUM(A1:A9)",
     ];
+
     for (index, reason) in reasons.iter().enumerate() {
         let item = fixture.create_sequential("/app/jobs/job-", b"=1+1").await;
         let plan = fixture.requeue_plan(&item).await;
         let mut request = confirmation(&plan.confirm.expected, &format!("export-{index}"));
         (*reason).clone_into(&mut request.reason);
+
         fixture
             .console
             .execute(&plan.digest, &request)
             .await
             .unwrap();
     }
+
     let page = fixture.console.audit().await.items;
     assert_eq!(
         page.len(),
         2 * reasons.len(),
         "an intent and an outcome each"
     );
+
     let logged: Vec<_> = page
         .iter()
         .rev()
@@ -375,6 +406,7 @@ async fn export_matches_audit_page() {
             disposition.contains("; filename*=UTF-8''zooscope-audit-"),
             "{disposition}"
         );
+
         let header = |name: &str| reply.headers[name].to_str().unwrap().to_owned();
         assert_eq!(header("x-content-type-options"), "nosniff");
         let policy = header("content-security-policy");
@@ -384,6 +416,7 @@ async fn export_matches_audit_page() {
         );
         reply.text
     };
+
     let json: Vec<AuditEntry> = serde_json::from_str(&export("format=json").await).unwrap();
     assert_eq!(json, page);
     let text = export("format=ndjson").await;
@@ -392,11 +425,13 @@ async fn export_matches_audit_page() {
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
     assert_eq!(lines, page);
+
     let text = export("format=csv").await;
     let mut reader = csv::Reader::from_reader(text.as_bytes());
     let names = reader.headers().unwrap().clone();
     let records: Vec<csv::StringRecord> = reader.records().map(Result::unwrap).collect();
     assert_eq!(records.len(), page.len());
+
     for (record, entry) in records.iter().zip(&page) {
         let cell = |name: &str| {
             let cell = &record[names.iter().position(|known| known == name).unwrap()];
@@ -406,21 +441,25 @@ async fn export_matches_audit_page() {
             );
             cell.strip_prefix('\'').unwrap_or(cell).to_owned()
         };
+
         assert_eq!(cell("seq"), entry.seq.to_string());
         assert_eq!(cell("at"), entry.at.to_string());
         assert_eq!(cell("reason"), entry.reason.clone().unwrap());
         assert_eq!(cell("path"), entry.path.clone().unwrap());
         assert_eq!(cell("hash"), entry.hash);
         assert_eq!(cell("outcome"), entry.outcome.clone().unwrap_or_default());
+
         let plan: Option<Value> = entry.plan.clone();
         assert_eq!(
             cell("plan"),
             plan.map(|plan| plan.to_string()).unwrap_or_default()
         );
     }
+
     let filtered: Vec<AuditEntry> =
         serde_json::from_str(&export("format=json&each=action&q=hyperlink").await).unwrap();
     assert_eq!(filtered.len(), 1);
+
     let none: Vec<AuditEntry> =
         serde_json::from_str(&export("format=json&kind=release").await).unwrap();
     assert_eq!(none, []);
@@ -456,11 +495,13 @@ async fn invalid_audit_filters_are_refused() {
             "{invalid}"
         );
     }
+
     let path = console.get("/audit?path=relative").await;
     assert_eq!(
         (path.status, path.problem().code),
         (400, RefusalCode::BadPath)
     );
+
     let all = "/audit?who=a&kind=release,requeue&cluster=test&path=/app&outcome=done&from=2026-01-01T00:00:00Z\
                &to=2099-01-01T00:00:00Z&q=x&each=action&limit=5&after=9";
     assert_eq!(
@@ -477,9 +518,11 @@ async fn unwritable_audit_log_prevents_actions() {
     let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_items(&client, "/full/queue", "item", 3).await;
+
     let all = fixture.console.wait_for_items("/full/queue", 3).await;
     let dead_letter = |offset: usize| dead_letter_action(&all[offset]);
     fixture.console.execute_action(&dead_letter(0)).await;
+
     let before = write_counts(fixture.zookeeper.directory());
     let tree = zookeeper::walk(&client, "/").await;
 
@@ -491,6 +534,7 @@ async fn unwritable_audit_log_prevents_actions() {
             .execute_plan(&plan, attempt)
             .await
             .unwrap_err();
+
         assert_eq!(
             (refused.status, refused.code),
             (503, RefusalCode::NoAudit),
@@ -498,6 +542,7 @@ async fn unwritable_audit_log_prevents_actions() {
             refused.detail
         );
     }
+
     let recipe =
         json!({"name": "n", "path": "/full/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let refused = fixture.console.post("/recipes", &recipe).await;
@@ -505,6 +550,7 @@ async fn unwritable_audit_log_prevents_actions() {
         (refused.status, refused.problem().code),
         (503, RefusalCode::NoAudit)
     );
+
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(
         write_counts(fixture.zookeeper.directory()),
@@ -526,6 +572,7 @@ async fn unwritable_audit_log_prevents_actions() {
         after.map(drop).map_err(|problem| problem.detail.clone())
     })
     .await;
+
     let (code, output) = verify_log(&fixture.console.data_dir()).await;
     assert_eq!(code, Some(0), "{output}");
     fixture.console.assert_no_panic();

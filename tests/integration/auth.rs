@@ -43,10 +43,12 @@ async fn sign_out_ends_session_and_stream() {
     for part in ["HttpOnly", "SameSite=Strict", "Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
     }
+
     assert!(
         !cookie.contains("Domain") && cookie.starts_with("zooscope-"),
         "{cookie}"
     );
+
     let session: UserBody = reply.json();
     assert_eq!(
         (session.name.as_str(), session.subject.as_str()),
@@ -70,11 +72,13 @@ async fn sign_out_ends_session_and_stream() {
     let new_cookie = session_cookie(&again).unwrap().to_owned();
     assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401);
+
     let ann = console.with_cookie(&new_cookie);
 
     let mut stream = ann.stream(Codec::Json).await;
     stream.load(View::Overview).await;
     assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
+
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
     let code = ann.get("/session").await.problem().code;
@@ -88,6 +92,7 @@ async fn sign_out_ends_session_and_stream() {
             .await
             .is_err()
     );
+
     assert!(
         !console.log().contains(PASSWORD) && !console.log().contains(&new_cookie[10..]),
         "no secret is logged"
@@ -105,10 +110,12 @@ async fn step_up_replaces_session() {
         (wrong.status, wrong.problem().code),
         (401, RefusalCode::BadLogin)
     );
+
     let reply = ann
         .post("/session/step-up", &json!({"password": PASSWORD}))
         .await;
     assert_eq!(reply.status, 200, "{}", reply.text);
+
     let new_cookie = session_cookie(&reply).unwrap();
     assert_ne!(new_cookie, ann.cookie());
     assert_eq!(
@@ -129,6 +136,7 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
         for _ in 0..8 {
             statuses.push(console.try_sign_in(name, "wrong").await.unwrap_err().status);
         }
+
         // Even the right password is refused while the throttle is active.
         statuses.push(
             console
@@ -139,11 +147,14 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
         );
         sequences.push(statuses);
     }
+
     assert_eq!(sequences[0], sequences[1]);
     assert_eq!(sequences[0][..5], [401; 5]);
     assert_eq!(sequences[0][7..], [429; 2]);
+
     // Other users are not affected.
     console.sign_in("ann").await;
+
     // Neither is the same user at another address.
     let elsewhere = harness::http_builder()
         .local_address(Some([127, 0, 0, 2].into()))
@@ -172,9 +183,11 @@ async fn token_with_cookie_is_refused() {
         ("token:ci", Role::Viewer, AuthMode::Token)
     );
     assert_eq!(ci.get("/clusters").await.status, 200);
+
     let ann = console.sign_in("ann").await;
     let both = console.with_headers(&[("authorization", &bearer), ("cookie", ann.cookie())]);
     assert_eq!(both.get("/session").await.status, 401);
+
     for wrong in [
         "Bearer ",
         "Bearer zst-0123456789abcdef0123456789abcdeg",
@@ -184,6 +197,7 @@ async fn token_with_cookie_is_refused() {
         let wrong = console.with_headers(&[("authorization", wrong)]);
         assert_eq!(wrong.get("/session").await.status, 401);
     }
+
     // Programs may connect without an Origin.
     assert!(ci.try_stream(Codec::Json, None).await.is_ok());
     let frozen = ci
@@ -217,6 +231,7 @@ async fn only_trusted_proxy_names_user() {
         ("proxy:ann", Role::Operator)
     );
     assert!(session.approver && session.mode == AuthMode::Proxy);
+
     for wrong in [
         vec![],
         vec![user, groups],
@@ -232,6 +247,7 @@ async fn only_trusted_proxy_names_user() {
             .code;
         assert_eq!(code, RefusalCode::NotSignedIn, "{wrong:?}");
     }
+
     let nobody = console
         .with_headers(&[secret, user, ("x-forwarded-groups", "staff")])
         .get("/session")
@@ -253,6 +269,7 @@ async fn user_lists_and_ends_own_sessions() {
     assert_eq!(listed.len(), 3, "only the user's own sessions: {listed:?}");
     assert_eq!(listed.iter().filter(|session| session.current).count(), 1);
     assert!(listed[0].current, "most recently used first");
+
     for session in &listed {
         assert!(
             session.address.is_loopback()
@@ -264,10 +281,12 @@ async fn user_lists_and_ends_own_sessions() {
             (14 * 60_000..=15 * 60_000).contains(&session.left_ms),
             "{session:?}"
         );
+
         for user in [&current, &lost, &third] {
             let cookie = user.cookie();
             assert!(!cookie.contains(&session.id), "the id is not the cookie");
         }
+
         let (name, _) = current.cookie().split_once('=').unwrap();
         let replay = console.with_cookie(&format!("{name}={}", session.id));
         assert_eq!(replay.get("/session").await.status, 401);
@@ -291,6 +310,7 @@ async fn user_lists_and_ends_own_sessions() {
     let id = &sessions.iter().find(|session| session.current).unwrap().id;
     let mut stream = lost.stream(Codec::Json).await;
     stream.load(View::Overview).await;
+
     let end = format!("/sign-ins/{id}/end");
     let forged = current
         .request("POST", &end)
@@ -302,6 +322,7 @@ async fn user_lists_and_ends_own_sessions() {
         "not from another origin"
     );
     assert_eq!(current.post(&end, &json!({})).await.status, 204);
+
     stream.wait_until_closed(Duration::from_secs(5)).await;
     assert_eq!(lost.get("/session").await.status, 401);
     assert_eq!(
@@ -332,6 +353,7 @@ async fn user_lists_and_ends_own_sessions() {
             .len(),
         1
     );
+
     let audit = bob.get("/audit?kind=sign_out").await.text;
     assert_eq!(
         audit.matches("ended 1 of their own sessions").count(),
@@ -345,10 +367,12 @@ async fn user_idle_timeout_overrides_default() {
     let display =
         users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
     let console = start_without_zookeeper(&format!("{display}idle = '7h'\n")).await;
+
     let minutes_left = async |name: &str| {
         let user = console.sign_in(name).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
+
     assert!((6 * 60..=7 * 60).contains(&minutes_left("wall").await));
     assert!(
         (13..=15).contains(&minutes_left("vic").await),

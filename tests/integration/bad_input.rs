@@ -24,6 +24,7 @@ async fn assert_unharmed(console: &Console) {
 async fn invalid_urls_are_refused_with_codes() {
     let Fixture { console, .. } = FIXTURE.get().await;
     let long = format!("/clusters/test/node?path=/{}", "a".repeat(60_000));
+
     for (path, status, code) in [
         ("/nowhere", 404, RefusalCode::NotFound),
         ("/clusters/nobody/locks", 404, RefusalCode::UnknownCluster),
@@ -176,6 +177,7 @@ async fn invalid_urls_are_refused_with_codes() {
             reply.text
         );
     }
+
     let reply = console.get(&long).await;
     assert!((400..500).contains(&reply.status), "{}", reply.status);
     assert_unharmed(console).await;
@@ -193,11 +195,13 @@ async fn invalid_bodies_are_refused_with_codes() {
             .send(request.header("content-type", kind).body(body))
             .await
     };
+
     let action_with = |key: &str, value: Value| {
         let mut action = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
         action[key] = value;
         action.to_string().into_bytes()
     };
+
     for (body, status, code) in [
         (b"{".to_vec(), 400, RefusalCode::BadBody),
         (b"".to_vec(), 400, RefusalCode::BadBody),
@@ -249,11 +253,13 @@ async fn invalid_bodies_are_refused_with_codes() {
             reply.text
         );
     }
+
     let reply = send(action_with("czxid", json!("1")), "text/plain").await;
     assert_eq!(
         (reply.status, reply.problem().code),
         (415, RefusalCode::BadMediaType)
     );
+
     let reply = console
         .send(
             console
@@ -278,6 +284,7 @@ async fn cross_origin_requests_are_refused() {
             request.header(*name, *value)
         })
     };
+
     let origin = console.url("");
     let assert_refused = |request| async move {
         let reply = console.send(request).await;
@@ -286,6 +293,7 @@ async fn cross_origin_requests_are_refused() {
             (403, RefusalCode::ForeignRequest)
         );
     };
+
     assert_refused(post(&[])).await;
     assert_refused(post(&[("x-zooscope", "1")])).await;
     assert_refused(post(&[("origin", &origin)])).await;
@@ -301,6 +309,7 @@ async fn cross_origin_requests_are_refused() {
         ("sec-fetch-site", "cross-site"),
     ]))
     .await;
+
     for host in ["evil.example", "127.0.0.1.evil.example:80"] {
         let reply = console
             .send(console.request("GET", "/clusters").header("host", host))
@@ -311,12 +320,14 @@ async fn cross_origin_requests_are_refused() {
             "{host}"
         );
     }
+
     for wrong in [None, Some("http://evil.example"), Some("null")] {
         assert!(
             console.try_stream(Codec::Json, wrong).await.is_err(),
             "{wrong:?}"
         );
     }
+
     let page = console
         .send(console.request("GET", "/../../c/test/locks"))
         .await;
@@ -334,6 +345,7 @@ async fn invalid_frame_keeps_stream_open() {
     let Fixture { console, zookeeper } = FIXTURE.get().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&client, "/there", b"").await;
+
     for codec in Codec::ALL {
         let mut stream = console.stream(codec).await;
         let texts = [
@@ -345,6 +357,7 @@ async fn invalid_frame_keeps_stream_open() {
             r#"{"subscribe":{"id":1,"cluster":"test","view":{"node":{"path":"a"}}}}"#,
             r#"{"subscribe":{"id":1,"cluster":"test","view":{"journal":{"path":null,"limit":0}}}}"#,
         ];
+
         for text in texts {
             stream.send_raw(Message::Text(text.into())).await;
             expect_refusal(&mut stream, RefusalCode::BadFrame).await;
@@ -353,6 +366,7 @@ async fn invalid_frame_keeps_stream_open() {
             stream.send_raw(Message::Binary(bytes.into())).await;
             expect_refusal(&mut stream, RefusalCode::BadFrame).await;
         }
+
         let id = stream.load(View::Overview).await;
         let unknown = ClientFrame::Subscribe {
             id,
@@ -363,6 +377,7 @@ async fn invalid_frame_keeps_stream_open() {
         stream.send(&unknown).await;
         expect_refusal(&mut stream, RefusalCode::UnknownCluster).await;
     }
+
     assert_unharmed(console).await;
 }
 
@@ -439,10 +454,12 @@ async fn invalid_parameters_are_refused_quickly() {
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
     let mut durations = Vec::new();
+
     let mut assert_refused = async |url: String| {
         let start = Instant::now();
         let reply = console.get(&url).await;
         durations.push(start.elapsed());
+
         let shown: String = url.chars().take(120).collect();
         // A very long value exceeds the limit for the request head.
         assert!(
@@ -451,11 +468,13 @@ async fn invalid_parameters_are_refused_quickly() {
             reply.status,
             reply.text
         );
+
         assert!(
             reply.text.len() < 8 * 1024,
             "{shown}: the value is not repeated completely"
         );
     };
+
     for (url, name, max) in NUMBER_PARAMETERS {
         for _ in 0..24 {
             let value = sample(&mut runner, &invalid_number(max));
@@ -467,6 +486,7 @@ async fn invalid_parameters_are_refused_quickly() {
         assert_refused(format!("{url}{name}=1&{name}=2")).await;
         assert_refused(format!("{url}{name}=1&never={name}")).await;
     }
+
     for (url, name) in WORD_PARAMETERS {
         for _ in 0..24 {
             let value = sample(&mut runner, &"[^&#]{1,60}");
@@ -477,12 +497,14 @@ async fn invalid_parameters_are_refused_quickly() {
             .await;
         }
     }
+
     durations.sort();
     assert!(
         durations[durations.len() / 2] < Duration::from_millis(250),
         "{:?}",
         durations[durations.len() / 2]
     );
+
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(
             after < before + 32 * 1024,
@@ -539,15 +561,18 @@ const PATH_SPELLINGS: [&str; 40] = [
 #[tokio::test]
 async fn no_other_spelling_reveals_hidden_path() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
+
     let fixture = crate::auth::start_with_users(RULES).await;
     let client = fixture.client().await;
     for path in ["/hidden/lock", "/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
         zookeeper::put(&client, path, b"canary").await;
     }
+
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     let node = |text: &str| format!("/clusters/test/node?path={text}");
     bob.wait_for_znode("/hidden/lock").await;
     assert_eq!(vic.get(&node("/hidden/lock")).await.status, 404);
+
     for other in PATH_SPELLINGS {
         // Decoded once, and encoded twice for a proxy that decodes.
         for text in [encode_once(other), encode_query(other)] {
@@ -568,16 +593,19 @@ async fn no_other_spelling_reveals_hidden_path() {
                     reply.text
                 );
             }
+
             let action =
                 serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
             let reply = vic.post("/clusters/test/plans", &action).await;
             let code = reply.problem().code;
+
             assert!(
                 matches!(code, RefusalCode::BadBody | RefusalCode::Forbidden),
                 "{other}: {code:?}"
             );
         }
     }
+
     // The two Unicode forms of é are different znodes, like in ZooKeeper.
     for open in ["/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
         assert_eq!(

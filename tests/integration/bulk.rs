@@ -23,21 +23,25 @@ async fn bulk_skips_changed_items() {
     create_items(&client, "/bulk/queue", "good", 60).await;
     create_items(&client, "/bulk/queue", "poison", 130).await;
     console.wait_for_items("/bulk/queue", 190).await;
+
     let request = bulk_request(BulkAction::DeadLetter {}, "/bulk/queue", Some("POISON"));
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!((plan.count, plan.batches, plan.refused_count), (130, 3, 0));
     assert_eq!(plan.confirm.expected, "130");
+
     let wrong = console
         .start_bulk(&plan.digest, &confirmation("129", "k"))
         .await
         .unwrap_err();
     assert_eq!(wrong.code, RefusalCode::NotConfirmed);
+
     // Two items are consumed during the review, and one is changed.
     let mut poison = console.wait_for_items("/bulk/queue", 190).await;
     poison.retain(|item| item.preview.0.starts_with(b"poison"));
     for item in &poison[..2] {
         client.delete(item.path.as_str(), None).await.unwrap();
     }
+
     client
         .set_data(poison[70].path.as_str(), b"changed", None)
         .await
@@ -48,6 +52,7 @@ async fn bulk_skips_changed_items() {
         .await
         .unwrap();
     assert_eq!(started.count, 130);
+
     let again = console
         .start_bulk(&plan.digest, &confirmation("130", "k"))
         .await
@@ -56,11 +61,13 @@ async fn bulk_skips_changed_items() {
         again.began, started.began,
         "a repeated request starts nothing"
     );
+
     let other = console
         .start_bulk(&plan.digest, &confirmation("130", "other"))
         .await
         .unwrap_err();
     assert_eq!(other.code, RefusalCode::BadRequest);
+
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.changed),
@@ -69,12 +76,14 @@ async fn bulk_skips_changed_items() {
     );
     assert_eq!((finished.failed, finished.left), (0, 0), "{finished:?}");
     assert_eq!(finished.results.len(), 130);
+
     let batches: BTreeSet<_> = finished
         .results
         .iter()
         .filter_map(|result| result.audit_id.clone())
         .collect();
     assert!(batches.len() >= 3, "each batch has its own audit entry");
+
     for result in finished
         .results
         .iter()
@@ -89,12 +98,14 @@ async fn bulk_skips_changed_items() {
                 .starts_with("/bulk/queue-dead-letter/letter-")
         );
     }
+
     let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
     assert_eq!(
         (all.len(), all.values().sum::<usize>()),
         (188, 188),
         "every item exists once"
     );
+
     eventually("each letter has its origin", TIMEOUT, async || {
         let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
         letters
@@ -110,6 +121,7 @@ async fn bulk_skips_changed_items() {
         .start_bulk(&plan.digest, &confirmation("127", "back"))
         .await
         .unwrap();
+
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!((finished.done, finished.state), (127, BulkState::Done));
     assert_eq!(
@@ -129,14 +141,17 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/stop/queue", "item", 400).await;
+
     let all = console.wait_for_items("/stop/queue", 400).await;
     let mut targets: Vec<_> = all.iter().map(Target::from).collect();
     targets[7].czxid = Zxid(1);
+
     let select = |targets: &[_]| {
         Selection::Items(SelectedItems {
             targets: targets.to_vec(),
         })
     };
+
     let action = BulkAction::Requeue {
         priority: Some(7),
         not_before: None,
@@ -151,6 +166,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         (plan.refused[0].code, &plan.refused[0].path),
         (RefusalCode::Changed, &targets[7].path)
     );
+
     let twice = [targets[0].clone(), targets[0].clone()];
     let problem = console
         .plan_bulk(&BulkRequest {
@@ -160,6 +176,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         .await
         .unwrap_err();
     assert_eq!(problem.code, RefusalCode::BadRequest);
+
     let nothing = bulk_request(BulkAction::Delete {}, "/stop/queue", Some("nowhere"));
     assert_eq!(
         console.plan_bulk(&nothing).await.unwrap_err().code,
@@ -173,6 +190,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         .await
         .unwrap();
     console.wait_for_failpoint().await;
+
     let stopping = console
         .post(
             &format!("/clusters/test/bulk/{}/stop", plan.digest),
@@ -180,12 +198,14 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         )
         .await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
+
     console.disarm_failpoint();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.left),
         (BulkState::Stopped, 150, 249)
     );
+
     assert_eq!(
         count_items(&client, &["/stop/queue"]).await.len(),
         400,
@@ -200,9 +220,11 @@ async fn unknown_outcome_ends_bulk() {
     let client = fixture.client().await;
     create_items(&client, "/unknown/queue", "item", 130).await;
     console.wait_for_items("/unknown/queue", 130).await;
+
     let request = bulk_request(BulkAction::DeadLetter {}, "/unknown/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!(plan.batches, 3);
+
     // Stop the traffic before the second batch is sent.
     console.arm_failpoint("read_again", 2);
     console
@@ -212,6 +234,7 @@ async fn unknown_outcome_ends_bulk() {
     console.wait_for_failpoint().await;
     proxy.stall();
     console.disarm_failpoint();
+
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.left),
@@ -220,12 +243,14 @@ async fn unknown_outcome_ends_bulk() {
         finished.because
     );
     assert!(finished.because.unwrap().contains("is unknown"));
+
     let unknown = finished
         .results
         .iter()
         .filter(|result| result.outcome == BulkOutcome::Unknown)
         .count();
     assert_eq!(unknown, 50);
+
     proxy.heal();
     // The audit log learns the outcome later.
     eventually("the audit log has all outcomes", BULK_TIMEOUT, async || {
@@ -235,6 +260,7 @@ async fn unknown_outcome_ends_bulk() {
         let unknown = console
             .get("/audit?each=action&outcome=unknown&limit=100")
             .await;
+
         let is_empty = |text: &str| text.contains("\"items\":[]");
         if is_empty(&reply.text) && is_empty(&unknown.text) {
             Ok(())
@@ -252,23 +278,28 @@ async fn three_failures_in_a_row_end_bulk() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
+
     // Items can be created here but not deleted.
     let acls = [Acl::new(
         Permission::READ | Permission::CREATE,
         AuthId::anyone(),
     )];
     zookeeper::put(&client, "/broken", b"").await;
+
     let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
     client.create("/broken/queue", b"", &mode).await.unwrap();
     create_items(&client, "/broken/queue", "item", 10).await;
     console.wait_for_items("/broken/queue", 10).await;
+
     let request = bulk_request(BulkAction::Delete {}, "/broken/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!(plan.count, 10);
+
     console
         .start_bulk(&plan.digest, &confirmation("10", "broken"))
         .await
         .unwrap();
+
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done),
@@ -283,6 +314,7 @@ async fn three_failures_in_a_row_end_bulk() {
             .all(|result| result.code == Some(RefusalCode::NoAuth)),
         "{finished:?}"
     );
+
     assert_eq!(
         count_items(&client, &["/broken/queue"]).await.len(),
         10,
@@ -297,8 +329,10 @@ async fn freeze_ends_running_bulk() {
     let client = fixture.client().await;
     create_items(&client, "/frozen/queue", "item", 120).await;
     console.wait_for_items("/frozen/queue", 120).await;
+
     let request = bulk_request(BulkAction::Delete {}, "/frozen/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
+
     // The first batch is still running.
     console.arm_failpoint("batch", 1);
     console
@@ -306,10 +340,12 @@ async fn freeze_ends_running_bulk() {
         .await
         .unwrap();
     console.wait_for_failpoint().await;
+
     let frozen = console
         .post("/freeze", &json!({"on": true, "reason": "an incident"}))
         .await;
     assert_eq!(frozen.status, 200, "{}", frozen.text);
+
     console.disarm_failpoint();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(

@@ -27,6 +27,7 @@ async fn reading_works_directly_and_through_console() {
     let fixture = Fixture::start_with(options(), "[thresholds]\nwaiting_s = [1, 1, 3600]").await;
     let clients = [fixture.client().await, fixture.client().await];
     zookeeper::put(&clients[0], "/app/lock", b"").await;
+
     for (number, name) in ["ann", "bob\u{202e}"].into_iter().enumerate() {
         clients[number]
             .create(
@@ -37,6 +38,7 @@ async fn reading_works_directly_and_through_console() {
             .await
             .unwrap();
     }
+
     // A waiter without this watch would be a critical finding.
     let _watch = clients[1]
         .get_and_watch_data(&format!("/app/lock/{}", kazoo_contender(0)))
@@ -45,6 +47,7 @@ async fn reading_works_directly_and_through_console() {
     create_items(&clients[0], "/app/queue", "item", 3).await;
     zookeeper::create_children(&clients[0], "/many", "n", 10_001, b"").await;
     zookeeper::put(&clients[0], "/app/a&b", b"one\r\ntwo").await;
+
     let connect = fixture.zookeeper.connect();
     let url = fixture.console.url("");
     for source in [("ZOOSCOPE_ZOOKEEPER", &*connect), ("ZOOSCOPE_URL", &url)] {
@@ -59,20 +62,24 @@ async fn reading_works_directly_and_through_console() {
             &format!("/app/lock/{}", kazoo_contender(1)),
         )
         .await;
+
         let data = expect("get /app/a&b", variables, 0, "").await;
         assert!(
             data.starts_with("one\r\ntwoLive."),
             "the exact bytes, then the standard error: {data:?}"
         );
+
         let page: Value = serde_json::from_str(
             &expect("tree /many --json", variables, 0, "\"total\":10001").await,
         )
         .unwrap();
         assert_eq!(page["items"].as_array().unwrap().len(), 10_001);
+
         expect("findings --fail-on warn", variables, 3, "waiting_long").await;
         expect("findings --fail-on critical", variables, 0, "waiting_long").await;
         expect("who /app", variables, 1, "(no_lock)").await;
     }
+
     let node = expect(
         &format!("get /app --json --zookeeper {connect}"),
         &[],
@@ -92,6 +99,7 @@ async fn reading_works_directly_and_through_console() {
             .get_json::<Value>("/clusters/test/node?path=/app")
             .await
     );
+
     expect(&format!("history /app/lock --url {url}"), &[], 0, "ann").await;
 
     let watch = Service::start(
@@ -117,6 +125,7 @@ async fn wrong_source_is_an_error() {
         )
         .await;
     }
+
     expect(
         "findings --zookeeper 127.0.0.1:1",
         &[],
@@ -132,6 +141,7 @@ async fn wrong_source_is_an_error() {
         "unencrypted",
     )
     .await;
+
     expect(
         "locks",
         &[("ZOOSCOPE_ZOOKEEPER", "a=h:1;b=h:2")],
@@ -151,6 +161,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     .await;
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
+
     let holder = kazoo
         .create_client("a", "Lock", "/locks/pay", json!({}))
         .await;
@@ -158,10 +169,12 @@ async fn actions_obey_roles_confirmations_and_approvals() {
         .create_client("b", "Lock", "/locks/pay", json!({}))
         .await;
     kazoo.queue_up(&client, "/locks/pay", &["a", "b"]).await;
+
     let url = fixture.console.url("");
     let [anonymous, viewer, operator] = &["", "viewer", "operator"]
         .map(|token| [("ZOOSCOPE_URL", &*url), ("ZOOSCOPE_TOKEN", token)]);
     expect("who /locks/pay", viewer, 0, &waiter).await;
+
     let release = &format!("release /locks/pay --session {holder} --reason hangs --confirm pay");
     expect(release, anonymous, 2, "set ZOOSCOPE_TOKEN").await;
     expect(release, viewer, 1, "(forbidden)").await;
@@ -172,6 +185,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
         "(not_holder)",
     )
     .await;
+
     expect(
         "release /locks/pay --reason hangs",
         operator,
@@ -193,6 +207,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
             .status,
         200
     );
+
     expect(release, operator, 0, "Now held by b.").await;
     kazoo.wait_for_state("b", ObjectState::Holding).await;
     let entry = bob
@@ -213,11 +228,13 @@ async fn actions_obey_roles_confirmations_and_approvals() {
         "\"outcome\":\"done\"",
     )
     .await;
+
     let last = child_names(&client, "/queue")
         .await
         .into_iter()
         .max()
         .unwrap();
+
     assert_eq!(
         client.get_data(&format!("/queue/{last}")).await.unwrap().0,
         first.preview.0

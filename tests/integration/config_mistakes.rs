@@ -33,6 +33,7 @@ async fn reload_keeps_the_masks_of_running_clusters() {
     console
         .wait_for_log("renamed cluster requires a restart", 1)
         .await;
+
     assert!(
         !console.log().contains("configuration reloaded"),
         "{}",
@@ -69,6 +70,7 @@ async fn errors_do_not_print_misplaced_secrets() {
             code == Some(2) && output.contains(&format!("{key}: ")),
             "{name}: {output}"
         );
+
         assert!(
             !output.contains("canary") && !output.contains(value),
             "{name}: {output}"

@@ -30,12 +30,14 @@ async fn role_change_ends_session() {
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let mut stream = ann.stream(Codec::Json).await;
     stream.load(View::Overview).await;
+
     let before = console.read_config();
 
     // An invalid file changes nothing.
     for wrong in ["[[[", "lissten = 'x'", "[[policy]]\npath = 'no'\n"] {
         console.reload_config(&format!("{before}{wrong}"));
     }
+
     console.wait_for_log("configuration reload failed", 1).await;
     // A change that needs a restart is not applied in part.
     console.reload_config(&before.replace("mode = 'static'", "mode = 'static'\nidle = '3m'"));
@@ -45,14 +47,17 @@ async fn role_change_ends_session() {
     let viewer = config_with_ann_as_viewer(&before);
     let start = Instant::now();
     console.reload_config(&viewer);
+
     let (reason, _) = stream.wait_until_closed(TIMEOUT).await;
     assert!(reason.unwrap().contains("sign in again") && start.elapsed() < TIMEOUT);
     assert_eq!(ann.get("/session").await.status, 401);
+
     let ann = console.sign_in("ann").await;
     assert_eq!(
         ann.get_json::<UserBody>("/session").await.role,
         Role::Viewer
     );
+
     for other in [&vic, &bob] {
         assert_eq!(
             other.get("/session").await.status,
@@ -60,6 +65,7 @@ async fn role_change_ends_session() {
             "other sessions continue"
         );
     }
+
     let audit: Value = bob.get_json("/audit?limit=100&kind=configuration").await;
     let text = audit.to_string();
     let hash = hex_sha256(&viewer);
@@ -84,6 +90,7 @@ async fn role_change_ends_session() {
         }
     })
     .await;
+
     assert!(
         console
             .try_sign_in("vic", harness::user::PASSWORD)
@@ -113,6 +120,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
         let ann = console.sign_in("ann").await;
         create_items(&client, queue, "item", 120).await;
         ann.wait_for_items(queue, 120).await;
+
         let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
         let plan = ann.plan_bulk(&request).await.unwrap();
         console.arm_failpoint("batch", 1);
@@ -120,12 +128,14 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
             .await
             .unwrap();
         console.wait_for_failpoint().await;
+
         if demoted {
             console.reload_config(&config_with_ann_as_viewer(&before));
             console.wait_for_log("configuration reloaded", 1).await;
         } else {
             assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
         }
+
         assert_eq!(ann.get("/session").await.status, 401);
         console.disarm_failpoint();
         let ended = bob.wait_for_bulk(&plan.digest, TIMEOUT).await;
@@ -134,6 +144,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
                 (ended.state, ended.done, ended.failed, ended.left),
                 (BulkState::Broken, 50, 50, 20)
             );
+
             let reason = ended.because.unwrap();
             assert!(
                 reason.contains("ann no longer has the role operator"),
@@ -153,6 +164,7 @@ async fn new_deny_rule_applies_to_open_streams() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/secretive", "canary", 40, b"x").await;
     zookeeper::put(&client, "/open", b"").await;
+
     let vic = console.sign_in("vic").await;
     let bob = console.sign_in("bob").await;
     let mut stream = vic.stream(Codec::Json).await;
@@ -163,6 +175,7 @@ async fn new_deny_rule_applies_to_open_streams() {
             limit: 1_000,
         })
         .await;
+
     let rows = View::Children(ChildRange::first(path("/secretive"), 100));
     let children = stream.subscribe(rows).await;
     let top = View::Children(ChildRange::first(path("/"), 100));
@@ -189,16 +202,19 @@ async fn new_deny_rule_applies_to_open_streams() {
             join_all(writers).await;
         }
     });
+
     let newest = async || {
         bob.get_json::<Value>(&format!("/clusters/{CLUSTER}/events?limit=1"))
             .await["newest"]
             .clone()
     };
+
     let first = newest().await.as_u64().unwrap();
     let start = Instant::now();
     stream
         .wait_for(journal, "the journal is shown", |_| true)
         .await;
+
     let limit = Duration::from_secs(60);
     let mut before = first;
     while before < first + 1_000 {
@@ -207,6 +223,7 @@ async fn new_deny_rule_applies_to_open_streams() {
             "{} events in {limit:?}",
             before - first
         );
+
         for _ in 0..20 {
             tokio::time::timeout(limit, stream.next())
                 .await
@@ -214,6 +231,7 @@ async fn new_deny_rule_applies_to_open_streams() {
         }
         before = newest().await.as_u64().unwrap();
     }
+
     for id in [journal, children, top] {
         let content = content_json(&stream, id);
         assert!(
@@ -225,17 +243,20 @@ async fn new_deny_rule_applies_to_open_streams() {
     let denied = "[[policy]]\npath = '/secretive/**'\ndeny = { viewer = ['view'] }\n";
     console.reload_config(&format!("{}{denied}", console.read_config()));
     let revoked = Instant::now();
+
     let all_views = |stream: &StreamClient| {
         [journal, children, top]
             .map(|id| content_json(stream, id))
             .concat()
     };
+
     while all_views(&stream).contains("canary") || all_views(&stream).contains("secretive") {
         let left = TIMEOUT.saturating_sub(revoked.elapsed());
         tokio::time::timeout(left, stream.next())
             .await
             .unwrap_or_else(|_| panic!("still: {}", all_views(&stream)));
     }
+
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
         tokio::time::timeout(Duration::from_millis(200), stream.next())
@@ -247,6 +268,7 @@ async fn new_deny_rule_applies_to_open_streams() {
             "{shown}"
         );
     }
+
     assert!(newest().await.as_u64().unwrap() > before, "events continue");
     for url in [
         "events?limit=1000",
@@ -263,5 +285,6 @@ async fn new_deny_rule_applies_to_open_streams() {
             reply.text
         );
     }
+
     load.abort();
 }

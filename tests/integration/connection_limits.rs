@@ -23,6 +23,7 @@ async fn time_request(socket: &mut TcpStream) -> Duration {
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
         .await
         .unwrap();
+
     let mut response = vec![0; 4_096];
     let length = tokio::time::timeout(Duration::from_secs(5), socket.read(&mut response))
         .await
@@ -52,6 +53,7 @@ async fn excess_connections_are_refused() {
     let mut healthy = TcpStream::connect(console.address()).await.unwrap();
     let baseline = median_request_time(&mut healthy).await;
     let before = console.resident_kib();
+
     // Use all connections.
     let mut idle = Vec::new();
     for number in 0..99 {
@@ -64,6 +66,7 @@ async fn excess_connections_are_refused() {
         }
         idle.push(socket);
     }
+
     tokio::time::sleep(Duration::from_millis(300)).await;
     let mut refused = 0;
     let start = Instant::now();
@@ -75,6 +78,7 @@ async fn excess_connections_are_refused() {
                 || response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
             "{response}"
         );
+
         refused += usize::from(!response.is_empty());
         // An idle connection would be closed after ten seconds.
         time_request(&mut healthy).await;
@@ -82,18 +86,21 @@ async fn excess_connections_are_refused() {
             break;
         }
     }
+
     assert!(refused >= 20, "{refused} connections were refused with 503");
     let under_load = median_request_time(&mut healthy).await;
     assert!(
         under_load < baseline * 2 + Duration::from_millis(50),
         "{baseline:?} before, {under_load:?} now"
     );
+
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(
             after < before + 32 * 1024,
             "{before} KiB before, {after} KiB after"
         );
     }
+
     // Idle connections are closed, which makes room for others.
     eventually("new connections are accepted", TIMEOUT, async || {
         try_request(&console).await
@@ -111,6 +118,7 @@ async fn try_request(console: &Console) -> Result<(), String> {
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         .await
         .ok();
+
     let response = read_until_closed(socket).await;
     if response.starts_with("HTTP/1.1 200") {
         Ok(())
@@ -138,6 +146,7 @@ async fn client_that_stops_reading_is_disconnected() {
     let server = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/large", &vec![b'x'; 900_000]).await;
+
     let console = Console::start_with_config(&server.connect(), "[limits]\nsockets = 10\n").await;
     console.wait_until_live(TIMEOUT).await;
     let mut slow = send_without_reading(&console).await;
@@ -145,10 +154,12 @@ async fn client_that_stops_reading_is_disconnected() {
     for _ in 0..30 {
         stalled.push(send_without_reading(&console).await);
     }
+
     assert!(
         try_request(&console).await.is_err(),
         "the stalled clients use all connections"
     );
+
     let mut received = Vec::new();
     let start = Instant::now();
     while try_request(&console).await.is_err() {
@@ -161,9 +172,11 @@ async fn client_that_stops_reading_is_disconnected() {
         received.extend_from_slice(&part[..length]);
         tokio::time::sleep(Duration::from_millis(25)).await;
     }
+
     slow.read_to_end(&mut received)
         .await
         .expect("a slow client stays connected");
+
     let responses = received
         .windows(15)
         .filter(|text| text == b"HTTP/1.1 200 OK")

@@ -17,6 +17,7 @@ async fn consoles_on_one_host_keep_their_sign_ins() {
         jar.insert(cookie.split_once('=').unwrap().0.to_owned(), cookie);
         consoles.push(console);
     }
+
     let cookies = jar.into_values().collect::<Vec<_>>().join("; ");
     for console in &consoles {
         assert_eq!(

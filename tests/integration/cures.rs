@@ -17,9 +17,11 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     let fixture = kazoo_recipes::fixture().await;
     let path = "/cured/readers";
     let peer = &fixture.peer;
+
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;
+
     let contender = format!("{path}/{}__rlock__", "5e".repeat(16));
     let contender =
         create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &contender, b"old reader").await;
@@ -27,6 +29,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
         .create_contenders(path, &["WriteLock"], json!({}))
         .await;
     peer.start_acquiring(&names[0]).await;
+
     let observer = fixture.base.client().await;
     let members = zookeeper::wait_for_children(&observer, path, 2).await;
     let writer = members
@@ -53,11 +56,13 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
         RefusalCode::NotHolder,
         "waiters cannot be released"
     );
+
     let cure = wait_for_cure(fixture, path, Duration::from_secs(20)).await;
     assert!(
         cure.offered && cure.why.contains("kazoo before 2.9"),
         "{cure:?}"
     );
+
     let findings = fixture.console().lock(path).await.unwrap().lock.findings;
     assert!(
         findings
@@ -65,6 +70,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
             .any(|finding| finding.code == "watches_later"),
         "{findings:?}"
     );
+
     let (plan, _) = fixture
         .console()
         .execute_action(&Action::Cure(cure.target.unwrap()))
@@ -73,15 +79,18 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
         clause_codes(&plan),
         ["cure", "no_undo", "reader_goes_on", "queues_again"]
     );
+
     let event = tokio::time::timeout(TIMEOUT, watcher.changed())
         .await
         .expect("the reader is notified");
     assert_eq!(event.event_type, EventType::NodeDeleted);
+
     // The writer still waits for the reader.
     assert_eq!(
         peer.report().await.get(&names[0]).unwrap().state,
         ObjectState::Waiting
     );
+
     reader.delete(&contender, None).await.unwrap();
     peer.wait_for_state(&names[0], ObjectState::Holding).await;
     peer.release(&names[0]).await.unwrap();

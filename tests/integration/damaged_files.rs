@@ -19,6 +19,7 @@ fn damage_table(file: &Path, table: &str) {
     let sql =
         "SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = ?";
     let offset: i64 = database.query_row(sql, [table], |row| row.get(0)).unwrap();
+
     // Closing moves the journal into the file.
     database.close().unwrap();
     File::options()
@@ -35,16 +36,19 @@ async fn bad_pages_leave_gaps_and_new_files() {
     let clients = [fixture.client().await, fixture.client().await];
     let console = &mut fixture.console;
     block_lock(&clients, "/lock").await;
+
     let incident = console
         .wait_for_json(INCIDENTS, |page: &IncidentPage| page.open > 0)
         .await
         .items
         .remove(0);
     let folder = console.data_dir().join("history/test");
+
     let is_saved = async || {
         let database = rusqlite::Connection::open(folder.join("summary.db"))?;
         database.query_row("SELECT id FROM incident", [], |row| row.get::<_, i64>(0))
     };
+
     eventually("the incident is saved", TIMEOUT, &is_saved).await;
 
     console.kill();
@@ -65,6 +69,7 @@ async fn bad_pages_leave_gaps_and_new_files() {
             .any(|gap| gap.cause.contains("damaged")),
         "{timeline:?}"
     );
+
     let map: ContentionMap = console.get_json(CONTENTION).await;
     assert!(
         map.gaps

@@ -34,17 +34,20 @@ async fn deadlock_is_reported_with_its_cycle() {
     peer.hold(&ann_a).await;
     peer.hold(&bob_b).await;
     acquire_in(&fixture, &peer, &ann_b, "/b", 2).await;
+
     assert_eq!(
         get_deadlocks(&fixture).await,
         Vec::new(),
         "a single wait is not a deadlock"
     );
+
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
     fixture
         .console
         .wait_for_lock("/a", |lock| lock.blocked == 2)
         .await;
+
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;
     let cycle: BTreeSet<_> = deadlock
         .members
@@ -59,6 +62,7 @@ async fn deadlock_is_reported_with_its_cycle() {
             )
         })
         .collect();
+
     assert_eq!(
         cycle,
         BTreeSet::from([
@@ -66,6 +70,7 @@ async fn deadlock_is_reported_with_its_cycle() {
             (bob.clone(), "bob", "/b", "/a")
         ])
     );
+
     // `/a` has two waiters and `/b` has one, so releasing `/b` is cheaper.
     let victim = deadlock.victim.expect("a victim");
     assert_eq!(
@@ -81,11 +86,13 @@ async fn deadlock_is_reported_with_its_cycle() {
         .iter()
         .map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()))
         .collect();
+
     let edge = |from: &String, to: &String| (from.clone(), to.clone());
     assert!(
         edges.is_superset(&BTreeSet::from([edge(&ann, &bob), edge(&bob, &ann)])),
         "{edges:?}"
     );
+
     for node in &graph.sessions {
         assert_eq!(
             node.deadlocked,
@@ -98,6 +105,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     let observer = fixture.client().await;
     observer.delete(victim.member.as_str(), None).await.unwrap();
     peer.wait_for_state(&ann_b, ObjectState::Holding).await;
+
     fixture
         .console
         .wait_for_json("/clusters/test/deadlocks", Vec::<Deadlock>::is_empty)
@@ -117,9 +125,11 @@ async fn first_findings_reply_includes_old_deadlock() {
             second,
         ));
     }
+
     for (object, path) in &objects {
         acquire_in(&fixture, &peer, object, path, 2).await;
     }
+
     // Nothing may ask the console or change the tree meanwhile.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let findings: FindingList = fixture.console.get_json("/clusters/test/findings").await;
@@ -144,6 +154,7 @@ async fn unnamed_kazoo_locks_do_not_deadlock() {
         json!({"identifier": null}),
     )
     .await;
+
     let waiter = create_object(
         &peer,
         "second",
@@ -154,6 +165,7 @@ async fn unnamed_kazoo_locks_do_not_deadlock() {
     .await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/unnamed", 2).await;
+
     let lock = matching_lock(&fixture.console, &peer, "/unnamed").await;
     assert_eq!(
         (&lock.holders[0].identity, &lock.waiters[0].identity),
@@ -171,12 +183,15 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
     let p3 = peer.connect_client("p3").await;
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
+
     for client in ["p2", "p3"] {
         let semaphore = create_object(&peer, client, "Semaphore", "/semaphore", leases()).await;
         peer.hold(&semaphore).await;
     }
+
     let p2_lock = create_object(&peer, "p2", "Lock", "/lock", json!({})).await;
     acquire_in(&fixture, &peer, &p2_lock, "/lock", 2).await;
+
     // p3 still runs and may return its lease.
     let p1_semaphore = create_object(&peer, "p1", "Semaphore", "/semaphore", leases()).await;
     acquire_in(&fixture, &peer, &p1_semaphore, "/semaphore-__lock__", 1).await;
@@ -191,6 +206,7 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
         .map(|member| member.session.to_string())
         .collect();
     assert!(sessions.contains(&p1), "{deadlock:?}");
+
     let graph = get_waits(&fixture).await;
     let stuck = graph
         .sessions
@@ -208,8 +224,10 @@ async fn diamond_of_waiters_is_not_a_deadlock() {
     for client in ["p2", "p3"] {
         peer.connect_client(client).await;
     }
+
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
+
     for (index, client) in ["p2", "p3"].into_iter().enumerate() {
         let semaphore = create_object(
             &peer,
@@ -223,6 +241,7 @@ async fn diamond_of_waiters_is_not_a_deadlock() {
         let lock = create_object(&peer, client, "Lock", "/lock", json!({})).await;
         acquire_in(&fixture, &peer, &lock, "/lock", index + 2).await;
     }
+
     matching_lock(&fixture.console, &peer, "/lock").await;
     let graph = get_waits(&fixture).await;
     let first = graph
@@ -232,6 +251,7 @@ async fn diamond_of_waiters_is_not_a_deadlock() {
         .unwrap();
     assert_eq!((first.behind, first.root), (2, true), "{graph:?}");
     assert_eq!(get_deadlocks(&fixture).await, Vec::new());
+
     assert!(
         graph.sessions.iter().all(|node| !node.deadlocked),
         "{graph:?}"

@@ -50,6 +50,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     for lock in ["a", "b", "c"] {
         zookeeper::put(&first, &format!("/billing/eu/locks/{lock}"), b"").await;
     }
+
     let holder = create_contender(&first, "/billing/eu/locks/a", "h1").await;
     let waiter = create_contender(&second, "/billing/eu/locks/a", "h2").await;
     console.wait_for_znode("/billing/eu/locks/c").await;
@@ -59,6 +60,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         .post("/clusters/test/recipes/try", &billing_recipe())
         .await;
     assert_eq!(attempt.status, 200, "{}", attempt.text);
+
     let trial: RecipeTrial = attempt.json();
     assert_eq!((trial.paths, trial.recognised), (3, 3), "{trial:?}");
     let found = &trial.matches[0];
@@ -73,12 +75,14 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     );
     assert_eq!(found.holders[0].path.as_str(), holder);
     assert_eq!(found.holders[0].identity.as_deref(), Some("h1"));
+
     let before: RecipesBody = console.get_json("/recipes").await;
     assert_eq!(
         (before.declared.len(), before.kept.len()),
         (0, 0),
         "a trial saves nothing"
     );
+
     let kazoo = before
         .known
         .iter()
@@ -92,6 +96,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     let saved = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(saved.status, 200, "{}", saved.text);
     assert_eq!(saved.json::<RecipesBody>().kept, ["billing"]);
+
     // Declarations apply immediately.
     let lock = console
         .lock("/billing/eu/locks/a")
@@ -108,12 +113,14 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         zookeeper::session_id(&first)
     );
     assert_eq!(lock.waiters[0].waits_for.as_ref().unwrap().as_str(), holder);
+
     let idle = console
         .lock("/billing/eu/locks/b")
         .await
         .expect("an empty directory is a lock too")
         .lock;
     assert_eq!((idle.held_by, idle.blocked), (0, 0));
+
     let again = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(
         (again.status, again.problem().code),
@@ -135,6 +142,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         first.check_stat(&holder).await.unwrap().is_none(),
         "the holder's znode is deleted"
     );
+
     console
         .wait_for_lock("/billing/eu/locks/a", |lock| {
             lock.holders[0].path.as_str() == waiter
@@ -161,6 +169,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         "the new pattern does not match"
     );
     assert!(console.lock("/billing/eu/locks/a").await.is_some());
+
     let reply = console
         .put(
             "/recipes/billing",
@@ -173,6 +182,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         "{}",
         reply.text
     );
+
     let reply = console.put("/recipes/billing", &narrow).await;
     assert_eq!(
         (reply.status, reply.problem().code),
@@ -194,6 +204,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         console.lock("/billing/eu/locks/b").await.is_none(),
         "an empty directory is not a lock"
     );
+
     let unknown = console.delete("/recipes/billing").await;
     assert_eq!(
         (unknown.status, unknown.problem().code),
@@ -213,6 +224,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
             )
         })
         .collect();
+
     assert_eq!(entries[0].0, AuditPhase::Intent);
     assert!(
         entries[0].2.contains("save the recipe `billing`") && entries[0].2.contains("path = "),
@@ -231,6 +243,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         entries[4].2.contains("change the recipe `billing`") && entries[4].2.contains("locks/a"),
         "{entries:?}"
     );
+
     let outcomes: Vec<_> = entries.iter().filter_map(|entry| entry.1).collect();
     assert_eq!(
         outcomes,
@@ -246,10 +259,12 @@ async fn requeue_in_declared_queue_keeps_priority() {
     let Fixture { console, zookeeper } = Fixture::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&client, "/billing/jobs", b"").await;
+
     for (prefix, data) in [("p7-job-", "one"), ("p7-job-", "two"), ("p3-job-", "three")] {
         let prefix = format!("/billing/jobs/{prefix}");
         create_sequential(&client, &PERSISTENT_SEQUENTIAL, &prefix, data.as_bytes()).await;
     }
+
     let jobs = json!({
         "name": "jobs",
         "path": "/billing/jobs",
@@ -257,12 +272,14 @@ async fn requeue_in_declared_queue_keeps_priority() {
         "members": r"p(?<priority>\d)-job-(?<sequence>-?\d+)",
     });
     assert_eq!(console.post("/recipes", &jobs).await.status, 200);
+
     let items = console.wait_for_items("/billing/jobs", 3).await;
     let queue = console.queue("/billing/jobs").await.unwrap().queue;
     assert_eq!(
         (queue.kind, queue.confidence),
         (QueueKind::Priority, Confidence::Declared)
     );
+
     let names: Vec<_> = items.iter().map(|item| item.name.as_str()).collect();
     assert_eq!(
         names,
@@ -272,10 +289,12 @@ async fn requeue_in_declared_queue_keeps_priority() {
             "p7-job-0000000001"
         ]
     );
+
     let (_, executed) = console.execute_action(&requeue_action(&items[1])).await;
     let created = executed.created.unwrap();
     assert!(created.name().starts_with("p7-job-"), "{created}");
     assert_eq!(client.get_data(created.as_str()).await.unwrap().0, b"one");
+
     let expected = ["p3-job-0000000002", "p7-job-0000000001", created.name()];
     eventually(
         "the item is the last of its priority",
@@ -287,6 +306,7 @@ async fn requeue_in_declared_queue_keeps_priority() {
                 .into_iter()
                 .map(|item| item.name)
                 .collect();
+
             if names == expected {
                 Ok(())
             } else {
@@ -366,6 +386,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
                 "{declaration}: {}",
                 reply.text
             );
+
             assert!(
                 problem.detail.contains(expected),
                 "{declaration}: {}",
@@ -373,6 +394,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
             );
         }
     }
+
     for (method, url) in [
         ("POST", "/recipes"),
         ("POST", "/clusters/test/recipes/try"),
@@ -388,6 +410,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
             "{method} {url}"
         );
     }
+
     assert_eq!(
         console.get_json::<RecipesBody>("/recipes").await.declared,
         []
@@ -403,20 +426,24 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
     let config = format!("read_only = true\n{table}");
     let mut console = Console::start_with_config(&zookeeper.connect(), &config).await;
     console.wait_until_live(TIMEOUT).await;
+
     let refused = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(
         (refused.status, refused.problem().code),
         (403, RefusalCode::ReadOnly)
     );
+
     let attempt = console
         .post("/clusters/test/recipes/try", &billing_recipe())
         .await;
     assert_eq!(attempt.status, 200, "a trial changes nothing");
+
     let body: RecipesBody = console.get_json("/recipes").await;
     assert_eq!(
         (body.declared[0].name.as_str(), body.kept.len()),
         ("ours", 0)
     );
+
     console.write_config(table);
     console.restart().await;
     let configured = console.delete("/recipes/ours").await;
@@ -432,6 +459,7 @@ async fn invalid_recipe_in_config_exits_with_code_2() {
         async |table: &str| run_with_config("check-config", &format!("[[recipe]]\n{table}")).await;
     let valid = "name = 'ours'\npath = '/ours/*'\nkind = 'mutex'\nmembers = '.*'\n";
     assert_eq!(check(valid).await.0, Some(0));
+
     for (table, expected) in [
         (valid.replace("/ours", "ours"), "recipe.ours.path"),
         (valid.replace("'.*'", "'('"), "recipe.ours.members"),

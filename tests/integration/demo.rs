@@ -37,6 +37,7 @@ type Holders = BTreeMap<String, BTreeSet<String>>;
 fn logged_holders(console: &Console) -> Holders {
     let log = std::fs::read_to_string(console.data_dir().join("clients.jsonl")).unwrap_or_default();
     let mut holders = Holders::new();
+
     // The last line may be incomplete.
     for event in log
         .lines()
@@ -50,6 +51,7 @@ fn logged_holders(console: &Console) -> Holders {
             _ => {}
         }
     }
+
     holders
 }
 
@@ -62,6 +64,7 @@ async fn shown_holders(console: &Console) -> Holders {
             .filter_map(|holder| Some(holder.session?.to_string()))
             .collect()
     };
+
     page.items
         .iter()
         .map(|body| (body.lock.path.to_string(), sessions(body)))
@@ -82,6 +85,7 @@ async fn demo_locks_match_client_log() {
                 .iter()
                 .map(|body| body.queue.path.to_string())
                 .collect();
+
             let locks: Vec<String> = shown_holders(&console).await.into_keys().collect();
             let complete = LOCKS
                 .iter()
@@ -89,6 +93,7 @@ async fn demo_locks_match_client_log() {
                 && QUEUES
                     .iter()
                     .all(|queue| queues.iter().any(|known| known == queue));
+
             if complete && clusters[0].info.status == ClusterStatus::Live {
                 Ok(())
             } else {
@@ -119,6 +124,7 @@ async fn demo_locks_match_client_log() {
                     matched.insert(lock);
                 }
             }
+
             let unmatched: Vec<_> = LOCKS
                 .iter()
                 .filter(|lock| !matched.contains(*lock))

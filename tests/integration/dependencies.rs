@@ -41,6 +41,7 @@ fn dependencies_come_from_registry_with_hash() {
                 .find_map(|line| line.strip_prefix(&format!("{key} = ")));
             line.map(|value| value.trim_matches('"').to_owned())
         };
+
         let name = value("name").unwrap();
         match value("source") {
             None => assert!(
@@ -57,6 +58,7 @@ fn dependencies_come_from_registry_with_hash() {
             }
         }
     }
+
     assert!(packages > 200, "the lock file was parsed: {packages}");
 }
 
@@ -73,24 +75,29 @@ fn licences_allow_distribution() {
         "{}",
         String::from_utf8_lossy(&metadata.stderr)
     );
+
     let metadata: Value = serde_json::from_slice(&metadata.stdout).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
     assert!(packages.len() > 200);
+
     for package in packages {
         let licence = package["license"]
             .as_str()
             .unwrap_or_default()
             .replace('/', " OR ");
+
         // `OR` needs one allowed licence, `AND` needs all.
         let any_allowed = licence.split(" OR ").any(|alternative| {
             alternative
                 .split(" AND ")
                 .all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' '])))
         });
+
         let all_allowed = licence.split(" AND ").all(|part| {
             part.split(" OR ")
                 .any(|alternative| LICENCES.contains(&alternative.trim_matches(['(', ')', ' '])))
         });
+
         assert!(
             any_allowed || all_allowed,
             "{} is under `{licence}`",
@@ -113,6 +120,7 @@ fn no_crate_allows_unsafe_code() {
         .map(|member| member.trim_matches('"'))
         .collect();
     assert!(members.len() >= 6, "{members:?}");
+
     for member in members {
         let manifest = read_file(&format!("{member}/Cargo.toml"));
         let forbids = manifest.contains("unsafe_code = \"forbid\"");
@@ -130,6 +138,7 @@ fn builds_use_lock_file() {
         .lines()
         .filter(|line| line.trim_start().starts_with("cargo ") && !line.contains("fmt"));
     assert!(read_file(".cargo/config.toml").contains("bundle = \"run --locked "));
+
     for line in cargo {
         assert!(
             line.contains("--locked") || line.contains("cargo bundle"),

@@ -37,6 +37,7 @@ async fn key_works_once_and_guards_every_route() {
     );
     let link = console.wait_for_word("?key=", 0).await;
     let origin = link.split_once("/?").unwrap().0;
+
     for (method, path) in routes().into_iter().chain([("GET".into(), "/".into())]) {
         let request = HTTP.request(
             method.parse().unwrap(),
@@ -48,6 +49,7 @@ async fn key_works_once_and_guards_every_route() {
             .send()
             .await
             .unwrap();
+
         assert_eq!(
             response.status(),
             if ["/healthz", "/readyz"].contains(&&*path) {
@@ -58,6 +60,7 @@ async fn key_works_once_and_guards_every_route() {
             "{method} {path}"
         );
     }
+
     let response = HTTP.get(&link).send().await.unwrap();
     let cookie = response.headers()["set-cookie"]
         .to_str()
@@ -74,6 +77,7 @@ async fn key_works_once_and_guards_every_route() {
         "viewer"
     );
     assert_eq!(HTTP.get(&link).send().await.unwrap().status(), 401);
+
     assert_eq!(
         HTTP.get(console.wait_for_word("?key=", 1).await)
             .send()
@@ -92,6 +96,7 @@ async fn config_names_sources_and_hides_secrets() {
         users_config(&[("ann", Role::Admin, false)])
     );
     let file = write_private_file(folder.path(), "own.toml", &text);
+
     let variables = [
         ("ZOOSCOPE__HISTORY__KEEP_DAYS", "7"),
         ("ZOOSCOPE__LISTEN", "127.0.0.1:1"),
@@ -99,6 +104,7 @@ async fn config_names_sources_and_hides_secrets() {
         ("ZOOSCOPE_ZOOKEEPER", "a=h:1;b=h:2"),
         ("ZOOSCOPE_PORT", "tcp://10.0.0.1:9180"),
     ];
+
     let arguments = [
         "config",
         "--config",
@@ -111,6 +117,7 @@ async fn config_names_sources_and_hides_secrets() {
         code == Some(0) && !output.contains("canary") && !output.contains("argon2"),
         "{output}"
     );
+
     for (setting, source) in [
         ("history.keep_days = 7", "ZOOSCOPE__HISTORY__KEEP_DAYS"),
         ("history.max_mib = 9", "own.toml"),
@@ -144,11 +151,13 @@ async fn bad_input_ends_with_code_2_and_one_line() {
             &[(name, value)],
         )
         .await;
+
         assert!(
             code == Some(2) && output.contains(expected) && output.lines().count() == 1,
             "{name}: {output}"
         );
     }
+
     assert!(run_command(&["--version"]).await.1.contains("(commit "));
 }
 
@@ -163,6 +172,7 @@ async fn newer_data_folder_is_refused() {
         .parse()
         .unwrap();
     std::fs::write(folder.join("format"), (format + 1).to_string()).unwrap();
+
     let (code, output) = run_command(&[
         "--listen",
         "127.0.0.1:0",
@@ -170,6 +180,7 @@ async fn newer_data_folder_is_refused() {
         folder.to_str().unwrap(),
     ])
     .await;
+
     assert!(
         code == Some(2) && output.contains("newer version of Zooscope"),
         "{output}"
@@ -184,6 +195,7 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
         "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n[[metric]]\npath = '/**'\n";
     let mut fixture = Fixture::start_with_users(&top, rules, "").await;
     let client = fixture.client().await;
+
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, lock, b"").await;
         client
@@ -191,6 +203,7 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
             .await
             .unwrap();
     }
+
     let wait_for = async |path: &str, text: &str| {
         eventually(text, TIMEOUT, async || {
             let reply = fixture
@@ -205,12 +218,14 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
         })
         .await
     };
+
     assert!(
         !wait_for("/metrics", "/open/lock")
             .await
             .text
             .contains("hidden")
     );
+
     terminate(&fixture.console);
     assert_eq!(wait_for("/readyz", "stopping").await.status, 503);
     assert_eq!(
@@ -232,6 +247,7 @@ async fn restart_keeps_only_valid_sessions() {
     console.write_config(&config.replace("'admin'", "'viewer'"));
     console.restart().await;
     assert_eq!((status(&ann).await, status(&bob).await), (200, 401));
+
     console.restart().await;
     assert_eq!(status(&ann).await, 200, "after a crash");
 

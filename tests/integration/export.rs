@@ -45,12 +45,14 @@ fn znodes(lines: &[String]) -> Vec<Value> {
     let [_, znodes @ .., end] = lines else {
         panic!("{lines:?}")
     };
+
     let text: String = znodes.iter().map(|line| format!("{line}\n")).collect();
     let end: Value = serde_json::from_str(end).unwrap();
     assert_eq!(
         end,
         json!({"znodes": znodes.len(), "sha256": hex_sha256(&text)})
     );
+
     znodes
         .iter()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -87,6 +89,7 @@ async fn create_app(client: &Client) {
     ] {
         zookeeper::put(client, path, &data).await;
     }
+
     for _ in 0..3 {
         let path = create_sequential(
             client,
@@ -97,6 +100,7 @@ async fn create_app(client: &Client) {
         .await;
         client.delete(&path, None).await.unwrap();
     }
+
     // This comes last, so that a mirror with all children of `/app` has the earlier changes, too.
     client
         .create("/app/ephemeral", b"", &EPHEMERAL)
@@ -109,6 +113,7 @@ async fn export_has_exact_data_of_every_znode() {
     let fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_app(&client).await;
+
     let console = &fixture.console;
     wait_for_children(console, "/app", 7).await;
     let lines = export(console, "path=/app").await;
@@ -117,6 +122,7 @@ async fn export_has_exact_data_of_every_znode() {
         (&header["format"], &header["path"], &header["acl"]),
         (&json!("zooscope.tree.1"), &json!("/app"), &json!(true))
     );
+
     let exported = znodes(&lines);
     let paths: Vec<&str> = exported
         .iter()
@@ -127,6 +133,7 @@ async fn export_has_exact_data_of_every_znode() {
         ["/app", "/app/a", "/app/a/b", "/app/a-b"],
         "parents precede their children"
     );
+
     let stored = zookeeper::walk(&client, "/app").await;
     assert_eq!(exported.len(), stored.len());
     for line in &exported {
@@ -141,6 +148,7 @@ async fn export_has_exact_data_of_every_znode() {
         let session = (path == "/app/ephemeral").then(|| zookeeper::session_id(&client));
         assert_eq!(line["session"].as_str(), session.as_deref(), "{path}");
     }
+
     let empty = exported
         .iter()
         .find(|line| line["path"] == "/app/empty")
@@ -155,9 +163,11 @@ async fn export_has_exact_data_of_every_znode() {
         lines[1..],
         "nothing has changed"
     );
+
     let without_acls = znodes(&export(console, "path=/app&acl=false").await);
     assert!(without_acls.iter().all(|line| line.get("acl").is_none()));
     assert!(znodes(&export(console, "path=/").await).len() > exported.len());
+
     let entries = fixture.console.audit().await.items;
     let entry = entries
         .iter()
@@ -168,6 +178,7 @@ async fn export_has_exact_data_of_every_znode() {
         (entry.cluster.as_str(), entry.path.as_deref()),
         ("test", Some("/app"))
     );
+
     let foreign = console.request("GET", "/clusters/test/export?path=/app");
     let foreign = fixture
         .console
@@ -185,8 +196,10 @@ async fn change_during_export_is_marked() {
     for path in ["/slow/deleted", "/slow/replaced", "/slow/same"] {
         zookeeper::put(&client, path, &noise(10_000)).await;
     }
+
     let bob = fixture.console.sign_in("bob").await;
     wait_for_children(&bob, "/slow", 18).await;
+
     // The response starts before the ACLs are read.
     let response = bob
         .request("GET", "/clusters/test/export?path=/slow")
@@ -197,11 +210,13 @@ async fn change_during_export_is_marked() {
         .set_data("/slow/replaced", b"new", None)
         .await
         .unwrap();
+
     client.delete("/slow/deleted", None).await.unwrap();
     let exported = znodes(&read_lines(response).await);
     let [.., deleted, replaced, same] = exported.as_slice() else {
         panic!("{exported:?}")
     };
+
     assert_eq!(
         (&deleted["changed"], deleted.get("base64")),
         (&json!(true), None),
@@ -229,6 +244,7 @@ async fn export_has_no_hidden_or_masked_data() {
     ] {
         zookeeper::put(&client, path, data.as_bytes()).await;
     }
+
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
     let acls = [
         Acl::new(Permission::ALL, AuthId::anyone()),
@@ -242,6 +258,7 @@ async fn export_has_no_hidden_or_masked_data() {
         )
         .await
         .unwrap();
+
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     wait_for_children(&bob, "/app", 4).await;
     let lines = export(&vic, "path=/app").await;
@@ -252,6 +269,7 @@ async fn export_has_no_hidden_or_masked_data() {
             .all(|secret| !text.contains(secret)),
         "{text}"
     );
+
     let omitted = znodes(&lines)
         .into_iter()
         .filter(|line| line["omitted"] == "masked");
@@ -262,6 +280,7 @@ async fn export_has_no_hidden_or_masked_data() {
         paths,
         ["/app/masked", "/app/masked/long", "/app/masked/short"]
     );
+
     let text = export(&bob, "path=/app").await.join("\n");
     assert!(
         ["canary", "hidden", "aGFzaC1"]
@@ -269,6 +288,7 @@ async fn export_has_no_hidden_or_masked_data() {
             .all(|secret| text.contains(secret)),
         "{text}"
     );
+
     for path in ["/app/hidden", "/app/nowhere"] {
         let reply = vic.get(&format!("/clusters/test/export?path={path}")).await;
         assert_eq!(reply.problem().code, RefusalCode::NoNode, "{path}");
@@ -284,18 +304,21 @@ async fn download_has_exact_data() {
     let stored = noise(900_000);
     zookeeper::put(&client, path, &stored).await;
     console.wait_for_znode(path).await;
+
     let path = encode_query(path);
     let url = format!("/clusters/test/node/data?path={path}");
     let response = console.request("GET", &url).send().await.unwrap();
     let headers = response.headers().clone();
     let etag = response.headers()[ETAG].clone();
     assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
+
     let disposition = headers[CONTENT_DISPOSITION].to_str().unwrap();
     assert!(
         disposition.starts_with("attachment; filename=\"a__b_.json\""),
         "{disposition}"
     );
     assert!(response.bytes().await.unwrap() == stored);
+
     let conditional_get = async || {
         console
             .request("GET", &url)
@@ -304,6 +327,7 @@ async fn download_has_exact_data() {
             .await
             .unwrap()
     };
+
     assert_eq!(conditional_get().await.status(), 304);
     client
         .set_data("/files/a \"b\".json", b"new", None)
@@ -315,6 +339,7 @@ async fn download_has_exact_data() {
         .set_data("/files/a \"b\".json", &stored, None)
         .await
         .unwrap();
+
     for (query, length) in [
         ("", 262_144),
         ("&bytes=10", 10),

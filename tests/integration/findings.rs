@@ -36,12 +36,14 @@ async fn lock_finding_follows_configured_threshold() {
                 .path()
                 .is_some_and(|path| path.as_str() == "/reports/nightly")
         };
+
         list.rows
             .into_iter()
             .filter(|finding| is_this_lock(&finding.about))
             .map(|finding| (finding.code, finding.severity))
             .collect()
     };
+
     eventually("both findings exist", TIMEOUT, async || {
         let findings = findings(&fixture.console).await;
         let expected = [
@@ -54,6 +56,7 @@ async fn lock_finding_follows_configured_threshold() {
         if all { Ok(()) } else { Err(findings) }
     })
     .await;
+
     assert_eq!(
         findings(&lenient).await,
         [],
@@ -74,6 +77,7 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
         .await;
     kazoo.put("slow", "a long report").await;
     assert_eq!(kazoo.take("slow").await, "a long report");
+
     kazoo.put("failing", "poison").await;
 
     let fail = async {
@@ -86,11 +90,13 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
+
     let act = async {
         let long = wait_for_finding(console, "taken_long", "/workers/reports").await;
         assert!(long.sentence.contains(&session), "{}", long.sentence);
         dead_letter_returning_item(console, "/workers/mail", "poison").await;
     };
+
     // Ends when the item has been moved away.
     tokio::join!(fail, act);
     let taken = console
@@ -101,12 +107,14 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
         refusal_code(console, &dead_letter_action(&taken)).await,
         RefusalCode::Taken
     );
+
     let client = fixture.client().await;
     let items = count_items(
         &client,
         &["/workers/mail/entries", "/workers/mail-dead-letter"],
     )
     .await;
+
     assert_eq!(
         items.into_iter().collect::<Vec<_>>(),
         [("poison".to_owned(), 1)]
@@ -118,6 +126,7 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
     let item = console.wait_for_items(queue, 1).await.remove(0);
     assert_eq!(item.preview.0, data.as_bytes());
     wait_for_finding(console, "poison_loop", queue).await;
+
     let item = console.wait_for_items(queue, 1).await.remove(0);
     tokio::time::sleep(Duration::from_secs(1)).await;
     let (_, executed) = console.execute_action(&dead_letter_action(&item)).await;
@@ -126,6 +135,7 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
         letter.parent(),
         ZnodePath::parse(&format!("{queue}-dead-letter")).ok()
     );
+
     let origin = eventually("the letter has its origin", TIMEOUT, async || {
         let letter = console
             .wait_for_items(&format!("{queue}-dead-letter"), 1)
@@ -134,6 +144,7 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
         letter.dead_letter_origin.ok_or(letter.name)
     })
     .await;
+
     let log: AuditAction = console
         .get_json(&format!("/audit/{}", executed.audit_id))
         .await;
@@ -143,6 +154,7 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
         Some(origin.origin.to_string()),
         "the log has the item's last znode"
     );
+
     assert_eq!(
         end.identity.map(|identity| identity.czxid),
         Some(origin.czxid)

@@ -36,6 +36,7 @@ async fn expect_status_everywhere(console: &Console, status: &str) -> Vec<Option
             Some(status),
             "{method} {path}"
         );
+
         ages.push(
             headers
                 .get(AGE_HEADER)
@@ -52,6 +53,7 @@ async fn expect_status_everywhere(console: &Console, status: &str) -> Vec<Option
         }
     }
     assert!(ages.len() > 30, "the routes were found");
+
     ages
 }
 
@@ -76,6 +78,7 @@ async fn every_cluster_route_tells_status_and_age() {
             .iter()
             .all(Option::is_some)
     );
+
     let past = format!("/clusters/test/locks?at={}", clock::now());
     assert_eq!(console.get(&past).await.headers[STATUS_HEADER], "past");
 
@@ -83,6 +86,7 @@ async fn every_cluster_route_tells_status_and_age() {
     wait_until_stale(&console).await;
     let outage = Instant::now();
     expect_status_everywhere(&console, "stale").await;
+
     let min_age = outage.elapsed().as_millis().saturating_sub(1);
     let ages = expect_status_everywhere(&console, "stale").await;
     assert!(
@@ -113,6 +117,7 @@ async fn commands_tell_status_and_age() {
         .console
         .wait_for_json("/clusters/test/history/lock?path=/lock", |_: &Value| true)
         .await;
+
     let url = fixture.console.url("");
     let connect = fixture.zookeeper.connect();
     let run = async |command: String| run_command(&command.split(' ').collect::<Vec<_>>()).await;
@@ -129,12 +134,14 @@ async fn commands_tell_status_and_age() {
         .iter()
         .chain(&["history /lock", "release /lock --dry-run"]);
     let remote = remote.map(|command| format!("{command} --url {url}"));
+
     for command in remote.chain([format!("locks --zookeeper {connect}")]) {
         let (code, text) = run(command.clone()).await;
         assert!(
             code == Some(0) && text.contains("Live. The data is "),
             "{command}: {text}"
         );
+
         let json: Value = serde_json::from_str(&run(format!("{command} --json")).await.1).unwrap();
         assert!(
             json["freshness"]["status"] == "live" && json["freshness"]["age_ms"].is_u64(),
@@ -146,11 +153,13 @@ async fn commands_tell_status_and_age() {
     watch.wait_for_word(r#""status":"live""#, 0).await;
     proxy.cut();
     watch.wait_for_word(r#""status":"stale""#, 0).await;
+
     let (code, text) = run(format!("history /lock --url {url}")).await;
     assert!(
         code == Some(0) && text.contains("Warning: not live."),
         "{text}"
     );
+
     let (code, text) = run(format!("findings --url {url}")).await;
     assert_eq!(code, Some(1), "{text}");
     assert!(
@@ -169,6 +178,7 @@ async fn wrong_address_is_reported_with_its_cause() {
             text.contains("cannot read ZooKeeper at 127.0.0.1:1") && text.contains("refused"),
             "{text}"
         );
+
         assert!(
             !text.contains("HOLDER"),
             "an empty table would say that there are no locks: {text}"

@@ -28,6 +28,7 @@ fn tls_config(authority: &CertificateAuthority) -> String {
 #[tokio::test]
 async fn insecure_config_is_refused_at_start() {
     use std::os::unix::fs::PermissionsExt as _;
+
     let authority = CertificateAuthority::generate();
     let tls = tls_config(&authority);
     let users = users_config(&[("bob", Role::Admin, false)]);
@@ -35,6 +36,7 @@ async fn insecure_config_is_refused_at_start() {
     let hosts = "allowed_hosts = ['console.example']\n";
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
     let weak_hash = users.replace("$argon2id$v=19$m=19456", "$argon2id$v=19$m=1024");
+
     // The configuration, and a part of the error message, or nothing if it is valid.
     let configurations: Vec<(String, &str)> = vec![
         (String::new(), ""),
@@ -99,6 +101,7 @@ async fn insecure_config_is_refused_at_start() {
             "policy.require",
         ),
     ];
+
     for (toml, expected) in &configurations {
         let (code, output) = run_with_config("check-config", toml).await;
         assert_eq!(
@@ -111,10 +114,12 @@ async fn insecure_config_is_refused_at_start() {
             !output.contains("$argon2id"),
             "no hash is printed: {output}"
         );
+
         if !expected.is_empty() {
             assert_eq!(run_with_config("serve", toml).await.0, Some(2), "{toml}");
         }
     }
+
     let path = write_private_file(folder.path(), "open.toml", &users);
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     let (code, output) = run_command(&["check-config", "--config", path.to_str().unwrap()]).await;
@@ -130,6 +135,7 @@ async fn console_with_certificate_speaks_only_tls() {
         users_config(&[("bob", Role::Admin, false)]),
         tls_config(&authority)
     );
+
     let client = harness::http_builder()
         .tls_certs_only([root])
         .build()
@@ -138,6 +144,7 @@ async fn console_with_certificate_speaks_only_tls() {
         Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client)
             .await;
     assert!(console.url("").starts_with("https://"));
+
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     let cookie = reply.headers["set-cookie"].to_str().unwrap();
     assert!(
@@ -147,6 +154,7 @@ async fn console_with_certificate_speaks_only_tls() {
         "{cookie}"
     );
     assert!(!cookie.contains("Domain"), "{cookie}");
+
     let session = bob.get("/session").await;
     assert_eq!(session.status, 200);
     assert!(
@@ -155,6 +163,7 @@ async fn console_with_certificate_speaks_only_tls() {
             .unwrap()
             .starts_with("max-age=")
     );
+
     // An Origin without TLS is foreign.
     let plain = format!("http://{}", console.address());
     let foreign = bob
@@ -166,6 +175,7 @@ async fn console_with_certificate_speaks_only_tls() {
         console.send(foreign).await.problem().code,
         RefusalCode::ForeignRequest
     );
+
     assert!(
         HTTP.get(&plain).send().await.is_err(),
         "HTTP without TLS fails"
@@ -180,6 +190,7 @@ async fn every_response_has_security_headers() {
     let client = reqwest::Client::new();
     let page = async |path: &str| console.send(client.get(console.url(path))).await;
     let long = "a".repeat(20_000);
+
     let foreign_host = console
         .request("GET", "/clusters")
         .header("host", "evil.example");
@@ -231,17 +242,20 @@ async fn every_response_has_security_headers() {
             413,
         ),
     ];
+
     let common = [
         ("x-content-type-options", "nosniff"),
         ("referrer-policy", "no-referrer"),
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
     ];
+
     for (kind, reply, status) in &responses {
         assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
         for (name, value) in common {
             assert_eq!(reply.headers[name], value, "{kind}: {name}");
         }
+
         let policy = reply.headers["content-security-policy"].to_str().unwrap();
         for part in [
             "default-src 'none'",
@@ -253,10 +267,12 @@ async fn every_response_has_security_headers() {
         ] {
             assert!(policy.contains(part), "{kind}: {policy}");
         }
+
         assert!(
             !policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"),
             "{kind}: {policy}"
         );
+
         let foreign = reply
             .headers
             .keys()
@@ -266,9 +282,11 @@ async fn every_response_has_security_headers() {
             !reply.headers.contains_key("strict-transport-security"),
             "{kind}: only with TLS"
         );
+
         if reply.media_type.contains("json") {
             assert_eq!(reply.headers["cache-control"], "no-store", "{kind}");
         }
+
         assert!(!reply.headers.contains_key("server"), "{kind}");
         assert!(
             !reply.text.contains("evil.example"),
@@ -289,15 +307,18 @@ async fn slow_or_long_headers_do_not_block_others() {
             .unwrap();
         slow.push(socket);
     }
+
     let start = Instant::now();
     assert_eq!(console.get("/clusters").await.status, 200);
     assert!(
         start.elapsed() < Duration::from_secs(8),
         "other requests are not blocked"
     );
+
     for socket in slow {
         read_until_closed(socket).await;
     }
+
     assert!(start.elapsed() < Duration::from_secs(20));
     let send = async |request: Vec<u8>| {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
@@ -309,6 +330,7 @@ async fn slow_or_long_headers_do_not_block_others() {
             .unwrap_or_default()
             .to_owned()
     };
+
     let long = format!(
         "GET / HTTP/1.1\r\nHost: localhost\r\nX-Long: {}\r\n\r\n",
         "a".repeat(40_000)
@@ -317,10 +339,12 @@ async fn slow_or_long_headers_do_not_block_others() {
         "GET / HTTP/1.1\r\nHost: localhost\r\n{}\r\n",
         "X-Many: 1\r\n".repeat(150)
     );
+
     for (request, what) in [(long.into_bytes(), "long"), (many.into_bytes(), "many")] {
         let line = send(request).await;
         assert!(line.contains(" 431 ") || line.is_empty(), "{what}: {line}");
     }
+
     for request in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
         b"GET / HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\nConnection: close\r\n\r\n",
@@ -335,6 +359,7 @@ async fn slow_or_long_headers_do_not_block_others() {
             String::from_utf8_lossy(request)
         );
     }
+
     assert_eq!(console.get("/clusters").await.status, 200);
 }
 
@@ -344,6 +369,7 @@ async fn sign_in_flood_uses_bounded_memory() {
     let console = &fixture.console;
     let bob = console.sign_in("bob").await;
     let before = console.resident_kib();
+
     let flood = async {
         let attempts = (0..300).map(|index| {
             let login = json!({"user": format!("nobody{index}"), "password": "wrong wrong"});
@@ -351,6 +377,7 @@ async fn sign_in_flood_uses_bounded_memory() {
         });
         futures::future::join_all(attempts).await
     };
+
     let served = async {
         let mut longest = Duration::ZERO;
         for _ in 0..20 {
@@ -376,6 +403,7 @@ async fn sign_in_flood_uses_bounded_memory() {
         longest < Duration::from_secs(10),
         "other users are served: {longest:?}"
     );
+
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
         let max_kib = before + cores * 19_456 + 48 * 1024;
@@ -396,6 +424,7 @@ async fn oversized_frame_closes_stream() {
         let (_, code) = stream.wait_until_closed(Duration::from_secs(5)).await;
         assert!(code.is_none_or(|code| code == 1009), "{code:?}");
     }
+
     // Compression is not accepted, because a small frame could become a large one.
     let mut socket = TcpStream::connect(console.address()).await.unwrap();
     let request = format!(
@@ -405,6 +434,7 @@ async fn oversized_frame_closes_stream() {
         console.address()
     );
     socket.write_all(request.as_bytes()).await.unwrap();
+
     let mut response = vec![0; 4_096];
     let read = socket.read(&mut response).await.unwrap();
     let response = String::from_utf8_lossy(&response[..read]).to_lowercase();
@@ -420,21 +450,25 @@ async fn streams_per_user_are_limited() {
     let ann = console.sign_in("ann").await;
     let mut first = ann.stream(Codec::Json).await;
     let mut second = ann.stream(Codec::Json).await;
+
     // A stream counts once its first frame has been sent.
     for stream in [&mut first, &mut second] {
         stream.load(View::Overview).await;
     }
+
     let (reason, _) = ann
         .stream(Codec::Json)
         .await
         .wait_until_closed(Duration::from_secs(5))
         .await;
     assert!(reason.unwrap().contains("too many"));
+
     first.load(View::Status).await;
     drop(first);
     let bob = console.sign_in("bob").await;
     let mut other = bob.stream(Codec::Json).await;
     other.load(View::Overview).await;
+
     let mut reopened = eventually("a closed stream makes room", TIMEOUT, async || {
         let mut reopened = ann.stream(Codec::Json).await;
         // If the limit is still reached, the console closes the stream.

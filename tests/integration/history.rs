@@ -39,12 +39,14 @@ async fn hand_over(
     kazoo.start_acquiring(first).await;
     clients.push_back((first, session));
     wait_for_children(observer, LOCK, clients.len()).await;
+
     let expected: Vec<String> = clients.iter().map(|(_, session)| session.clone()).collect();
     if let Some(console) = console {
         console
             .wait_for_lock(LOCK, |lock| sessions(lock) == expected)
             .await;
     }
+
     let pause = 300 + clock::now().0.unsigned_abs() % 500;
     tokio::time::sleep(Duration::from_millis(pause)).await;
     let at = clock::now();
@@ -57,6 +59,7 @@ async fn hand_over(
         report.waiters(LOCK),
         expected[1..].iter().cloned().collect()
     );
+
     Moment {
         at,
         sessions: expected,
@@ -69,6 +72,7 @@ async fn past_matches_clients_even_after_crash() {
     let kazoo = fixture.kazoo().await;
     let observer = fixture.client().await;
     wait_for_recording(&fixture.console).await;
+
     let names = ["a", "b", "c", "d"];
     let mut clients = VecDeque::new();
     for name in names {
@@ -77,17 +81,20 @@ async fn past_matches_clients_even_after_crash() {
             kazoo.create_client(name, "Lock", LOCK, json!({})).await,
         ));
     }
+
     kazoo.queue_up(&observer, LOCK, &names).await;
     eventually("the servers report the clients", TIMEOUT, async || {
         let holder = fixture.console.wait_for_holder(LOCK).await;
         holder.client.ok_or(holder.name)
     })
     .await;
+
     let mut expected_holders = vec![clients[0].1.clone()];
     let mut moments = Vec::new();
     for _ in 0..10 {
         moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     }
+
     for Moment { at, sessions } in &moments {
         assert_eq!(
             sessions_at(&fixture.console, *at).await,
@@ -95,6 +102,7 @@ async fn past_matches_clients_even_after_crash() {
             "at {at}"
         );
     }
+
     assert!(
         lock_at(&fixture.console, moments[9].at).await.holders[0]
             .client
@@ -111,6 +119,7 @@ async fn past_matches_clients_even_after_crash() {
         .filter(|contender| contender.acquired.is_some())
         .collect();
     holders.sort_by_key(|contender| contender.acquired);
+
     let holders: Vec<String> = holders
         .iter()
         .map(|holder| holder.session.unwrap().to_string())
@@ -118,6 +127,7 @@ async fn past_matches_clients_even_after_crash() {
     expected_holders.extend(moments.iter().map(|moment| moment.sessions[0].clone()));
     assert_eq!(holders, expected_holders);
     assert_eq!(timeline.durations.acquisitions, 11);
+
     let held = timeline.durations.held.unwrap();
     assert!((300..10_000).contains(&held.p50_ms), "{held:?}");
 
@@ -126,12 +136,14 @@ async fn past_matches_clients_even_after_crash() {
         path: ZnodePath::parse(LOCK).unwrap(),
     };
     let id = stream.subscribe_at(view, Some(moments[3].at)).await;
+
     let shows_holder = |content: &Content| match content {
         Content::Lock(detail) => {
             detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0]
         }
         _ => false,
     };
+
     stream
         .wait_for(id, "the holder at that time", shows_holder)
         .await;
@@ -140,18 +152,22 @@ async fn past_matches_clients_even_after_crash() {
     // Changes of the last second are lost.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     fixture.console.kill();
+
     let missed = hand_over(None, &kazoo, &observer, &mut clients).await;
     fixture.console.restart().await;
     fixture.console.wait_until_live(TIMEOUT).await;
+
     let period = wait_for_recording(&fixture.console).await;
     let covers = |gap: &RecordingGap| gap.since <= missed.at && gap.until > Some(missed.at);
     assert!(period.gaps.iter().any(covers), "{period:?}");
+
     let last_known = &moments[9].sessions;
     assert_eq!(
         sessions_at(&fixture.console, missed.at).await,
         *last_known,
         "the last known state"
     );
+
     moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     for Moment { at, sessions } in &moments {
         assert_eq!(
@@ -165,16 +181,19 @@ async fn past_matches_clients_even_after_crash() {
 #[tokio::test]
 async fn hidden_lock_has_no_past() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
+
     let fixture = start_with_users(RULES).await;
     let kazoo = fixture.kazoo().await;
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {
         kazoo.hold_lock(name, path).await;
     }
+
     let timeline = "/clusters/test/history/lock?path=/hidden/lock";
     for url in [timeline, "/clusters/test/history/lock?path=/open/lock"] {
         bob.wait_for_json::<LockTimeline>(url, |_| true).await;
     }
+
     tokio::time::sleep(Duration::from_millis(300)).await;
     let at = clock::now();
     let step = format!("/clusters/test/history/step?to=next&at={at}");
@@ -186,6 +205,7 @@ async fn hidden_lock_has_no_past() {
         None,
         "nothing else has changed"
     );
+
     for view in [
         "locks",
         "queues",
@@ -208,6 +228,7 @@ async fn hidden_lock_has_no_past() {
             "{view}: {}",
             restricted.text
         );
+
         assert_eq!(
             all.text.contains("hidden"),
             ["locks", "sessions"].contains(&view),
@@ -215,6 +236,7 @@ async fn hidden_lock_has_no_past() {
             all.text
         );
     }
+
     let lock = format!("/clusters/test/locks/at?path=/hidden/lock&at={at}");
     for url in [timeline, lock.as_str()] {
         assert_eq!(
@@ -223,6 +245,7 @@ async fn hidden_lock_has_no_past() {
             "{url}"
         );
     }
+
     assert_eq!(bob.get(&lock).await.status, 200);
 }
 
@@ -230,6 +253,7 @@ async fn hidden_lock_has_no_past() {
 async fn oldest_file_is_deleted_when_recording_is_too_large() {
     let zookeeper = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&zookeeper.connect()).await;
+
     // Everything in the directory of a lock is recorded, and copied to each new file.
     let prefix = format!("note-{}", "x".repeat(60));
     zookeeper::create_children(&client, "/large/lock", &prefix, 6_000, b"").await;
@@ -241,14 +265,17 @@ async fn oldest_file_is_deleted_when_recording_is_too_large() {
         )
         .await
         .unwrap();
+
     let config = "[history]\nmax_mib = 1\n";
     let mut console = Console::start_with_config(&zookeeper.connect(), config).await;
     let first = wait_for_recording(&console).await.since;
+
     let file = |number: u32| {
         console
             .data_dir()
             .join(format!("history/test/{number:06}.db"))
     };
+
     let files = [1, 2, 3].map(file);
     for started in &files[1..] {
         assert!(files[0].exists() && !started.exists());
@@ -268,12 +295,14 @@ async fn step_back_reaches_holder_from_before_the_recording() {
     let console = Console::start_live(&zookeeper.connect()).await;
     let start = wait_for_recording(&console).await.since.unwrap();
     client.delete(&holder, None).await.unwrap();
+
     let step = async |to: &str, at: Timestamp| {
         console
             .get_json::<HistoryStep>(&format!("/clusters/test/history/step?to={to}&at={at}"))
             .await
             .at
     };
+
     let release = eventually("the release is recorded", TIMEOUT, async || {
         step("next", start).await.ok_or(())
     });
@@ -282,6 +311,7 @@ async fn step_back_reaches_holder_from_before_the_recording() {
         sessions_at(&console, start).await,
         [zookeeper::session_id(&client)]
     );
+
     let session = format!(
         "/clusters/test/sessions/at?session={}&at={start}",
         zookeeper::session_id(&client)
@@ -302,6 +332,7 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     wait_for_gap(console, "could not be written").await;
     console.limit_file_size(None);
     wait_for_recording(console).await;
+
     assert_eq!(
         sessions_at(console, clock::now()).await,
         [zookeeper::session_id(&client)]
@@ -315,6 +346,7 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     console.wait_for_holder(LOCK).await;
     wait_for_gap(console, "damaged").await;
     wait_for_recording(console).await;
+
     assert_eq!(
         sessions_at(console, clock::now()).await,
         [zookeeper::session_id(&client)]

@@ -28,6 +28,7 @@ async fn plan_release(
         },
     )
     .await;
+
     fixture
         .console()
         .plan(&release_action(&member))
@@ -56,16 +57,19 @@ async fn misread_lock_is_not_released() {
             .await;
         peer.hold(client).await;
     }
+
     for client in ["old", "newer"] {
         fixture
             .peer
             .wait_for_state(client, ObjectState::Waiting)
             .await;
     }
+
     assert_eq!(
         plan_release(fixture, path, "old").await.unwrap_err(),
         RefusalCode::HolderWaits
     );
+
     // The next client takes over.
     drop(other);
     fixture
@@ -76,11 +80,13 @@ async fn misread_lock_is_not_released() {
         plan_release(fixture, path, "old").await.unwrap_err(),
         RefusalCode::HolderWaits
     );
+
     fixture.peer.release("newer").await.unwrap();
     fixture
         .peer
         .wait_for_state("old", ObjectState::Holding)
         .await;
+
     let plan = eventually("the last candidate can be released", TIMEOUT, async || {
         plan_release(fixture, path, "old").await
     })
@@ -102,17 +108,20 @@ async fn true_holder_is_never_refused() {
         (peer, "third"),
         (peer, "fourth"),
     ];
+
     for (index, (peer, client)) in contenders.into_iter().enumerate() {
         peer.create_client(client, "Lock", path, json!({})).await;
         peer.start_acquiring(client).await;
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
+
     peer.wait_for_state("first", ObjectState::Holding).await;
     // kazoo leaves the watch of a thread that has given up.
     peer.create("first", "impatient", "Lock", path, json!({"timeout": 0.3}))
         .await;
     peer.start_acquiring("impatient").await;
     peer.wait_for_state("impatient", ObjectState::Idle).await;
+
     let session = fixture.session_of("first").await;
     let watches = fixture.watches().await;
     let is_leftover = |(watched, sessions): (&String, &BTreeSet<String>)| {
@@ -136,6 +145,7 @@ async fn true_holder_is_never_refused() {
             .map(holder_warnings),
         Ok(vec![])
     );
+
     drop(other);
     peer.wait_for_state("third", ObjectState::Holding).await;
     assert_eq!(
@@ -145,6 +155,7 @@ async fn true_holder_is_never_refused() {
             .map(holder_warnings),
         Ok(vec![])
     );
+
     for client in ["third", "fourth"] {
         peer.release(client).await.unwrap();
     }
@@ -162,6 +173,7 @@ async fn plan_warns_when_watches_are_unavailable() {
     fixture
         .queue_contenders("/hidden-watches", &["Lock"; 2], json!({}))
         .await;
+
     let plan = plan_release(&fixture, "/hidden-watches", "/hidden-watches#0")
         .await
         .unwrap();

@@ -46,6 +46,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     let kazoo = fixture.kazoo().await;
     let waiter = block_lock(&kazoo, "/locks/pay").await;
     let console = &fixture.console;
+
     let incident = eventually("an incident opens", INCIDENT_TIMEOUT, async || {
         let page: IncidentPage = console
             .get_json("/clusters/test/incidents?open=true&path=/locks")
@@ -53,6 +54,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
         page.items.into_iter().next().ok_or(page.open)
     })
     .await;
+
     assert_eq!(
         (incident.code.as_str(), incident.severity),
         ("waiting_long", Severity::Warn)
@@ -64,6 +66,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
             .any(|session| session.to_string() == waiter),
         "{incident:?}"
     );
+
     eventually("the wait is in the contention map", TIMEOUT, async || {
         let map: ContentionMap = console
             .get_json("/clusters/test/history/contention?by=session")
@@ -78,9 +81,11 @@ async fn long_wait_is_alerted_once_and_resolved() {
 
     // The receiver has been down until now. The alert must survive a crash.
     console.wait_for_log("cannot deliver an alert", 1).await;
+
     // Incidents are saved once a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
     fixture.console.restart().await;
+
     let console = &fixture.console;
     let receiver = AlertReceiver::start(port).await;
     let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
@@ -88,11 +93,13 @@ async fn long_wait_is_alerted_once_and_resolved() {
         (&opened["event"], &opened["about"]),
         (&json!("opened"), &json!({"lock": "/locks/pay"}))
     );
+
     let link = console.url("/c/test/lock?path=%2Flocks%2Fpay&at=");
     assert!(
         opened["url"].as_str().unwrap().starts_with(&link),
         "{opened}"
     );
+
     let (headers, body) = receiver.0.lock()[0].clone();
     let tag = hmac::sign(
         &hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()),
@@ -106,6 +113,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     console.wait_until_live(TIMEOUT).await;
     let holder = console.wait_for_holder("/locks/pay").await;
     console.execute_action(&release_action(&holder)).await;
+
     let resolved = receiver.wait_for_messages(2, INCIDENT_TIMEOUT).await;
     assert_eq!(
         resolved.len(),
@@ -123,16 +131,19 @@ async fn long_wait_is_alerted_once_and_resolved() {
         ended.until > Some(ended.since) && ended.since == incident.since,
         "{ended:?}"
     );
+
     let notes: Vec<&str> = ended
         .actions
         .iter()
         .filter_map(|action| action.note.as_deref())
         .collect();
     assert_eq!(notes, ["release by loopback: done; requested by a test"]);
+
     let report = console
         .send(console.request("GET", &url).header(ACCEPT, "text/markdown"))
         .await;
     assert_eq!(report.media_type, "text/markdown");
+
     assert!(
         report.text.contains("waiting long, /locks/pay") && report.text.contains(notes[0]),
         "{}",
@@ -154,11 +165,13 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     for lock in locks {
         block_lock(&kazoo, lock).await;
     }
+
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
     let incidents = async |user: &ApiClient| {
         user.get_json::<IncidentPage>("/clusters/test/incidents")
             .await
     };
+
     let all = eventually("both incidents open", INCIDENT_TIMEOUT, async || {
         let page = incidents(&bob).await;
         if page.open == 2 {
@@ -168,9 +181,11 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         }
     })
     .await;
+
     let visible = incidents(&vic).await;
     assert_eq!((visible.open, visible.items.len()), (1, 1));
     assert_eq!(visible.items[0].about.to_string(), "/open/lock");
+
     let hidden = all
         .iter()
         .find(|incident| incident.id != visible.items[0].id)
@@ -186,6 +201,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         user.get_json::<ContentionMap>("/clusters/test/history/contention")
             .await
     };
+
     eventually(
         "both waits are in the contention map",
         TIMEOUT,
@@ -199,6 +215,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         },
     )
     .await;
+
     let map = contention(&vic).await;
     assert_eq!(
         (map.rows.len(), map.rows[0].name.as_str()),
@@ -209,6 +226,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         map.rows[0].blocked_ms,
         "hidden locks are not in the total"
     );
+
     for (user, expected) in [(&vic, false), (&bob, true)] {
         let metrics = user.metrics().await;
         assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
@@ -228,24 +246,29 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
             .code,
         RefusalCode::BadRequest
     );
+
     let muted: Incident = ann.post(&url, &json!({"minutes": 5})).await.json();
     assert!(
         muted.muted_until.is_some() && muted.actions.len() == 1,
         "{muted:?}"
     );
+
     let audit: Value = bob
         .get_json("/audit?kind=mute&path=/open/lock&outcome=done")
         .await;
     assert_eq!(audit["items"][0]["who"], "ann", "{audit}");
+
     for lock in locks {
         kazoo.release(&format!("{lock}#holder")).await.unwrap();
     }
+
     eventually("both incidents close", INCIDENT_TIMEOUT, async || {
         let page = incidents(&bob).await;
         if page.open == 0 { Ok(()) } else { Err(page) }
     })
     .await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     let messages = receiver.messages();
     let subjects: Vec<&Value> = messages
         .iter()
@@ -263,6 +286,7 @@ async fn test_alert_reports_whether_it_arrives() {
         code == Some(1) && output.contains("127.0.0.1") && !output.contains("canary"),
         "{output}"
     );
+
     let receiver = AlertReceiver::start(port).await;
     let (code, output) = run_with_config("test-alert", &config).await;
     assert_eq!(code, Some(0), "{output}");
@@ -272,6 +296,7 @@ async fn test_alert_reports_whether_it_arrives() {
             .unwrap()
             .contains("This is a test")
     );
+
     assert_eq!(
         run_with_config("test-alert", "read_only = true").await.0,
         Some(2),

@@ -19,6 +19,7 @@ async fn item_moved_to_head_is_taken_next() {
         for data in ["one", "two", "three", "four"] {
             kazoo.put(object, data).await;
         }
+
         let items = console.wait_for_items(&path, 4).await;
         // 0 is the lowest sequence number, so the first move needs a lower priority.
         let head = |index: usize| {
@@ -27,11 +28,13 @@ async fn item_moved_to_head_is_taken_next() {
                 ..Target::from(&items[index]).into()
             })
         };
+
         let (_, executed) = console.execute_action(&head(3)).await;
         assert!(
             executed.created.unwrap().name().starts_with("entry-099-"),
             "{path}"
         );
+
         // Wait, because the next plan depends on the position.
         let wait_until_first = async |data: &[u8]| {
             eventually("the mirror shows it first", TIMEOUT, async || {
@@ -40,9 +43,11 @@ async fn item_moved_to_head_is_taken_next() {
             })
             .await;
         };
+
         wait_until_first(b"four").await;
         console.execute_action(&head(2)).await;
         wait_until_first(b"three").await;
+
         for expected in ["three", "four", "one", "two"] {
             assert_eq!(kazoo.take(object).await, expected, "{path}");
             if kind == "LockingQueue" {
@@ -57,14 +62,17 @@ async fn taken_item_is_returned_by_force() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
+
     for name in ["old", "new"] {
         kazoo
             .create_client(name, "LockingQueue", "/back/queue", json!({}))
             .await;
     }
+
     kazoo.put("old", "first").await;
     kazoo.put("old", "second").await;
     let free = console.wait_for_items("/back/queue", 2).await;
+
     let give_back = |item: &zooscope_protocol::Item, to, force| {
         Action::GiveBack(GiveBack {
             target: Target::from(item),
@@ -72,11 +80,13 @@ async fn taken_item_is_returned_by_force() {
             force,
         })
     };
+
     assert_eq!(
         refusal_code(console, &give_back(&free[0], ReturnPosition::Same, true)).await,
         RefusalCode::NotTaken
     );
     assert_eq!(kazoo.take("old").await, "first");
+
     let taken = eventually("the item is shown as taken", TIMEOUT, async || {
         let item = console.items("/back/queue").await.remove(0);
         if item.taken_by.is_some() {
@@ -86,10 +96,12 @@ async fn taken_item_is_returned_by_force() {
         }
     })
     .await;
+
     assert_eq!(
         refusal_code(console, &give_back(&taken, ReturnPosition::Same, false)).await,
         RefusalCode::OwnerAlive
     );
+
     let (plan, executed) = console
         .execute_action(&give_back(&taken, ReturnPosition::Same, true))
         .await;
@@ -104,6 +116,7 @@ async fn taken_item_is_returned_by_force() {
         "first",
         "another consumer takes the same znode"
     );
+
     // The old consumer cannot finish it any more.
     assert!(!kazoo.finish("old").await);
 
@@ -120,6 +133,7 @@ async fn taken_item_is_returned_by_force() {
         },
     )
     .await;
+
     let (_, executed) = console
         .execute_action(&give_back(&taken, ReturnPosition::Tail, true))
         .await;
@@ -129,10 +143,12 @@ async fn taken_item_is_returned_by_force() {
         Some(&items[1].path),
         "it is the last item"
     );
+
     let error = kazoo
         .try_command(json!({"do": "finish", "object": "new"}))
         .await
         .unwrap_err();
+
     assert!(
         error.contains("NoNode"),
         "kazoo reports a missing znode: {error}"
@@ -149,11 +165,13 @@ async fn dead_letter_keeps_item_and_is_replayed() {
         .await;
     kazoo.put("lq", "poison").await;
     kazoo.put("lq", "good").await;
+
     let item = fixture
         .console
         .wait_for_items("/app/queue", 2)
         .await
         .remove(0);
+
     // The item keeps its ACL when it is moved.
     let acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
@@ -163,6 +181,7 @@ async fn dead_letter_keeps_item_and_is_replayed() {
         .set_acl(item.path.as_str(), &acl, None)
         .await
         .unwrap();
+
     let (_, executed) = fixture
         .console
         .execute_action(&dead_letter_action(&item))
@@ -171,6 +190,7 @@ async fn dead_letter_keeps_item_and_is_replayed() {
     assert_eq!(letter.parent().unwrap().as_str(), "/app/queue-dead-letter");
     assert_eq!(client.get_data(letter.as_str()).await.unwrap().0, b"poison");
     assert_eq!(client.get_acl(letter.as_str()).await.unwrap().0, acl);
+
     fixture.console.restart().await;
     fixture.console.wait_until_live(TIMEOUT).await;
     let console = &fixture.console;
@@ -179,6 +199,7 @@ async fn dead_letter_keeps_item_and_is_replayed() {
         (queue.kind, &*queue.recipe.to_string()),
         (QueueKind::DeadLetter, "zooscope.DeadLetters")
     );
+
     let letter = console
         .wait_for_items("/app/queue-dead-letter", 1)
         .await
@@ -194,6 +215,7 @@ async fn dead_letter_keeps_item_and_is_replayed() {
         "good",
         "the consumer gets the next item"
     );
+
     kazoo.finish("lq").await;
 
     let (_, executed) = console
@@ -223,6 +245,7 @@ async fn deleted_item_is_restored_once() {
         .await;
     kazoo.put("q", "one").await;
     kazoo.put("q", "two").await;
+
     let item = console.wait_for_items("/undo/queue", 2).await.remove(0);
     let (plan, executed) = console
         .execute_action(&Action::Delete(Target::from(&item)))
@@ -232,6 +255,7 @@ async fn deleted_item_is_restored_once() {
             .iter()
             .any(|clause| clause.code == "can_be_restored")
     );
+
     let restore = Action::Restore(Restore {
         audit_id: executed.audit_id.clone(),
     });
@@ -242,6 +266,7 @@ async fn deleted_item_is_restored_once() {
             .unwrap()
             .is_none()
     );
+
     let (_, restored) = console.execute_action(&restore).await;
     assert_eq!(restored.created.as_ref(), Some(&item.path));
     assert_eq!(client.get_data(item.path.as_str()).await.unwrap().0, b"one");
@@ -250,14 +275,17 @@ async fn deleted_item_is_restored_once() {
         RefusalCode::NothingKept,
         "restored already"
     );
+
     for expected in ["one", "two"] {
         assert_eq!(kazoo.take("q").await, expected);
     }
+
     assert_eq!(
         refusal_code(console, &restore).await,
         RefusalCode::NothingKept,
         "even after it was taken"
     );
+
     let nothing = Action::Restore(Restore {
         audit_id: restored.audit_id,
     });
@@ -279,6 +307,7 @@ async fn item_with_partly_visible_acl_is_not_moved() {
         .await;
     kazoo.put("q", "one").await;
     kazoo.put("q", "two").await;
+
     let item = console.wait_for_items("/owned/queue", 2).await.remove(0);
     // ZooKeeper shows the id of `app` as `digest:app:x`, because the console may not administer the znode.
     let acl = [
@@ -292,6 +321,7 @@ async fn item_with_partly_visible_acl_is_not_moved() {
         .set_acl(item.path.as_str(), &acl, None)
         .await
         .unwrap();
+
     let plan = console.plan(&requeue_action(&item)).await.unwrap();
     let executed = console.execute_plan(&plan, "owned").await.unwrap();
     assert_eq!(

@@ -23,6 +23,7 @@ async fn lock_passes_to_next_waiter() {
     let names = fixture
         .queue_contenders(path, &["Lock"; 4], json!({}))
         .await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
         (lock.kind, lock.held_by, lock.blocked),
@@ -47,6 +48,7 @@ async fn lock_passes_to_next_waiter() {
             strings(&fixture.library_state(next).await["contenders"])
         );
     }
+
     // The same contender gets a new sequence number.
     peer.start_acquiring(&names[0]).await;
     fixture
@@ -55,6 +57,7 @@ async fn lock_passes_to_next_waiter() {
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[0]]).await;
     peer.release(&names[0]).await.unwrap();
+
     let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!(
         (idle.kind, idle.held_by, idle.blocked),
@@ -72,6 +75,7 @@ async fn persistent_lock_outlives_session() {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral}))
             .await;
     }
+
     peer.hold("persistent").await;
     peer.start_acquiring("waiter").await;
     let lock = fixture
@@ -85,10 +89,12 @@ async fn persistent_lock_outlives_session() {
         lock.waiters[0].waits_for.as_ref(),
         Some(&lock.holders[0].path)
     );
+
     peer.command(json!({"do": "end", "client": "persistent"}))
         .await;
     let observer = fixture.base.client().await;
     observer.sync(path).await.unwrap();
+
     let lock = fixture
         .wait_for_order(path, &["persistent"], &["waiter"])
         .await;
@@ -96,6 +102,7 @@ async fn persistent_lock_outlives_session() {
         peer.report().await.get("waiter").unwrap().state,
         ObjectState::Waiting
     );
+
     observer
         .delete(lock.holders[0].path.as_str(), None)
         .await
@@ -119,6 +126,7 @@ async fn read_write_lock_orders_readers_and_writers() {
         contender_names(&lock),
         strings(&fixture.library_state(&names[2]).await["contenders"])
     );
+
     let modes: Vec<_> = lock.waiters.iter().map(|member| member.mode).collect();
     assert_eq!(modes, [LockMode::Write, LockMode::Read, LockMode::Write]);
     let [writer, reader, last] = [0, 1, 2].map(|index| &lock.waiters[index]);
@@ -141,11 +149,13 @@ async fn read_write_lock_orders_readers_and_writers() {
         .await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[1], &[&names[2]]).await;
+
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
         (lock.held_by, lock.blocked, lock.holders[0].mode),
         (1, 2, LockMode::Write)
     );
+
     fixture.hand_over(&names[2], &[&names[3]]).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[4]]).await;
@@ -160,6 +170,7 @@ async fn semaphore_includes_its_inner_lock() {
     let names = fixture
         .create_contenders(path, &["Semaphore"; 5], json!({"leases": 2}))
         .await;
+
     let observer = fixture.base.client().await;
     peer.hold(&names[0]).await;
     let lock = fixture.verified_lock(path).await;
@@ -167,22 +178,26 @@ async fn semaphore_includes_its_inner_lock() {
         (lock.kind, lock.capacity, lock.held_by),
         (LockKind::Semaphore, Some(2), 1)
     );
+
     peer.hold(&names[1]).await;
     for (position, name) in names[2..].iter().enumerate() {
         peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/kazoo/semaphore-__lock__", position + 1).await;
     }
+
     let lock = fixture.verified_lock(path).await;
     let reported = fixture.library_state(&names[0]).await;
     let mut holders = strings(&reported["holders"]);
     holders.sort_unstable();
     assert_eq!(identities(&lock.holders), holders, "sorted by name");
+
     // kazoo returns the data of the inner lock in Python's notation for bytes.
     let waiters = strings(&reported["waiters"])
         .into_iter()
         .map(|text| text.trim_start_matches("b'").trim_end_matches('\''));
     assert_eq!(identities(&lock.waiters), waiters.collect::<Vec<_>>());
     assert_eq!((lock.held_by, lock.blocked), (2, 3));
+
     let [first, second] = [0, 1].map(|index| &lock.waiters[index]);
     assert_eq!(
         first.waits_for.as_ref().unwrap().as_str(),
@@ -190,6 +205,7 @@ async fn semaphore_includes_its_inner_lock() {
         "the first waits for a lease"
     );
     assert_eq!(second.waits_for.as_ref(), Some(&first.path));
+
     let inner = fixture.console().lock("/kazoo/semaphore-__lock__").await;
     assert!(inner.is_none(), "the inner lock is part of the semaphore");
 
@@ -222,6 +238,7 @@ async fn election_has_one_leader() {
         contender_names(&lock),
         strings(&fixture.library_state(&names[0]).await["contenders"])
     );
+
     fixture.hand_over(&names[0], &[&names[1]]).await;
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
@@ -236,6 +253,7 @@ async fn queue_items_are_shown_in_consumption_order() {
     let path = "/kazoo/queue";
     let peer = &fixture.peer;
     peer.create_client("queue", "Queue", path, json!({})).await;
+
     for (data, priority) in [
         ("low", 200),
         ("urgent", 10),
@@ -246,9 +264,11 @@ async fn queue_items_are_shown_in_consumption_order() {
         peer.put_with("queue", data, json!({"priority": priority}))
             .await;
     }
+
     let queue = fixture.wait_for_depth(path, 5, None).await.queue;
     assert_eq!((queue.kind, queue.consumers), (QueueKind::Priority, None));
     assert_eq!(fixture.library_state("queue").await["length"], 5);
+
     let shown = fixture.item_texts(path).await;
     assert_eq!(fixture.take_items("queue", 5).await, shown);
     fixture.wait_for_depth(path, 0, None).await;
@@ -266,14 +286,17 @@ async fn taken_item_stays_until_consumed() {
                 .await,
         );
     }
+
     for (data, priority) in [("last", 300), ("first", 50), ("middle", 100)] {
         peer.put_with("worker a", data, json!({"priority": priority}))
             .await;
     }
+
     fixture.wait_for_depth(path, 3, Some(0)).await;
     let shown = fixture.item_texts(path).await;
     assert_eq!(fixture.take_items("worker a", 1).await, shown[..1]);
     assert_eq!(fixture.take_items("worker b", 1).await, shown[1..2]);
+
     let queue = fixture.wait_for_depth(path, 3, Some(2)).await.queue;
     assert_eq!((queue.kind, queue.consumers), (QueueKind::Locking, Some(2)));
     let state = fixture.library_state("worker a").await;
@@ -281,6 +304,7 @@ async fn taken_item_stays_until_consumed() {
         (&state["length"], &state["holds"]),
         (&json!(3), &json!(true))
     );
+
     let items = fixture.console().items(path).await;
     let consumers: Vec<_> = items
         .iter()
@@ -297,10 +321,12 @@ async fn taken_item_stays_until_consumed() {
             .await["given_back"],
         true
     );
+
     fixture.wait_for_depth(path, 3, Some(1)).await;
     assert_eq!(fixture.item_texts(path).await, shown);
     assert_eq!(fixture.take_items("worker a", 1).await, shown[..1]);
     assert!(peer.finish("worker a").await);
+
     fixture.wait_for_depth(path, 2, Some(1)).await;
     peer.command(json!({"do": "end", "client": "worker b"}))
         .await;
@@ -339,6 +365,7 @@ async fn party_is_a_group() {
             peer.create_client(name, kind, path, json!({})).await;
             peer.start_acquiring(name).await;
         }
+
         let members: Vec<_> = names.iter().map(String::as_str).collect();
         let lock = fixture.wait_for_order(path, &members, &[]).await;
         assert_eq!(
@@ -355,12 +382,14 @@ async fn party_is_a_group() {
             strings(&fixture.library_state(&names[0]).await["members"]),
             members
         );
+
         for (name, holder) in names.iter().zip(&lock.holders) {
             assert_eq!(
                 holder.session.unwrap().to_string(),
                 fixture.session_of(name).await
             );
         }
+
         assert_eq!(peer.release(&names[0]).await.unwrap()["released"], true);
         peer.command(json!({"do": "end", "client": names[1]})).await;
         fixture.wait_for_order(path, &members[2..], &[]).await;
@@ -382,9 +411,11 @@ async fn lease_outlives_session() {
     for name in &names {
         peer.start_acquiring(name).await;
     }
+
     let report = peer.report().await;
     let holds = names.iter().map(|name| report.get(name).unwrap().holds);
     assert_eq!(holds.collect::<Vec<_>>(), [Some(true), Some(false)]);
+
     let lock = fixture.wait_for_order(path, &[&names[0]], &[]).await;
     assert_eq!(
         (lock.kind, lock.held_by, lock.blocked),
@@ -395,6 +426,7 @@ async fn lease_outlives_session() {
         "{}",
         lock.recipe
     );
+
     let holder = &lock.holders[0];
     assert_eq!(
         (holder.session, holder.name.as_str()),
@@ -426,6 +458,7 @@ async fn expired_lease_passes_to_next_client() {
         }
     })
     .await;
+
     fixture.wait_for_order(path, &["long"], &[]).await;
 }
 
@@ -440,12 +473,14 @@ async fn multi_lease_is_shown_as_separate_leases() {
     for name in &names {
         peer.start_acquiring(name).await;
     }
+
     let report = peer.report().await;
     let holds: Vec<_> = names
         .iter()
         .map(|name| report.get(name).unwrap().holds.unwrap())
         .collect();
     assert_eq!(holds, [true, true, false]);
+
     for (number, name) in names[..2].iter().enumerate() {
         let lock = fixture
             .wait_for_order(&format!("{path}/{number}"), &[name], &[])
@@ -460,15 +495,18 @@ async fn partitioner_members_hold_their_partitions() {
     let path = "/kazoo/set";
     let peer = &fixture.peer;
     let partitions = ["east", "north", "south", "west"];
+
     // The identity is part of the znode's name.
     let names = ["partner-a", "partner-b"].map(str::to_owned);
     for name in &names {
         peer.create_client(name, "SetPartitioner", path, json!({"set": partitions}))
             .await;
     }
+
     for name in &names {
         peer.start_acquiring(name).await;
     }
+
     wait_for_partitions(fixture, path, &names, &partitions).await;
     let group = fixture
         .console()
@@ -477,6 +515,7 @@ async fn partitioner_members_hold_their_partitions() {
         .expect("the members are a group")
         .lock;
     assert_eq!((group.kind, group.held_by), (LockKind::Group, 2));
+
     // The order of the members is not defined.
     let mut present = identities(&group.holders);
     present.sort();
@@ -491,12 +530,14 @@ async fn client_names_are_shown_unescaped() {
     let fixture = fixture().await;
     let path = "/kazoo/named";
     let peer = &fixture.peer;
+
     // kazoo's semaphore stores the name of a waiter in Python's notation for bytes.
     let names = ["Zoë's", "back\\slash", "日本 'x' \"y\""];
     for name in names {
         peer.create_client(name, "Semaphore", path, json!({"leases": 1}))
             .await;
     }
+
     peer.hold(names[0]).await;
     for (index, name) in names[1..].iter().enumerate() {
         peer.start_acquiring(name).await;
@@ -526,10 +567,12 @@ async fn wait_for_partitions(
                     .await
                     .unwrap_or_default();
                 let session = fixture.session_of(name).await;
+
                 // The first member may hold everything until the second one joins.
                 if reported["partition"].as_array().is_none_or(Vec::is_empty) {
                     mismatches.push(format!("{name} has no partition"));
                 }
+
                 for partition in reported["partition"].as_array().into_iter().flatten() {
                     count += 1;
                     let partition = partition.as_str().unwrap();
@@ -538,6 +581,7 @@ async fn wait_for_partitions(
                         .lock(&format!("{path}/locks/{partition}"))
                         .await;
                     let holder = lock.and_then(|body| body.lock.holders.first()?.session);
+
                     if holder.map(|session| session.to_string()).as_ref() != Some(&session) {
                         mismatches.push(format!(
                             "{name} has {partition}, but the console shows {holder:?}"
@@ -545,6 +589,7 @@ async fn wait_for_partitions(
                     }
                 }
             }
+
             if count == partitions.len() && mismatches.is_empty() {
                 Ok(())
             } else {
@@ -560,6 +605,7 @@ async fn counter_is_not_a_lock_or_queue() {
     let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("counter").await;
+
     for (path, curator) in [("/kazoo/counter", false), ("/kazoo/curators-counter", true)] {
         peer.create(
             "counter",
@@ -569,6 +615,7 @@ async fn counter_is_not_a_lock_or_queue() {
             json!({"support_curator": curator}),
         )
         .await;
+
         for amount in [5, -2] {
             peer.command(json!({"do": "add", "object": path, "amount": amount}))
                 .await;

@@ -15,6 +15,7 @@ async fn directory_of_100k_children_is_mirrored() {
     let client = zookeeper::client(&server.connect()).await;
     let prefix = "a-child-with-a-name-as-long-as-that-of-a-lock-contender-";
     zookeeper::create_children(&client, "/huge", prefix, 100_000, b"").await;
+
     let console = Console::start_live(&connect).await;
     let rows = console.children("/huge").await;
     assert_eq!(rows.len(), 100_000);
@@ -22,6 +23,7 @@ async fn directory_of_100k_children_is_mirrored() {
         rows.windows(2).all(|pair| pair[0].name < pair[1].name),
         "sorted, without duplicates"
     );
+
     let mut stream = StreamClient::open(&console).await;
     let path = ZnodePath::parse("/huge").unwrap();
     let view = View::Children(ChildRange {
@@ -43,6 +45,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
     let fixture = Fixture::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/seen/there", b"").await;
+
     let mut stream = StreamClient::open(&fixture.console).await;
     let path = ZnodePath::parse("/seen").unwrap();
     let id = stream
@@ -50,6 +53,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
         .await;
     let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
     stream.wait_for(id, "the directory", has_total(1)).await;
+
     let mut delays = Vec::new();
     for number in 0..20_u32 {
         zookeeper::put(&client, &format!("/seen/n{number:02}"), b"").await;
@@ -60,6 +64,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
         );
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
+
     // Other tests may delay single changes.
     delays.sort_unstable();
     assert!(
@@ -78,6 +83,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
             let events = page.events.iter().filter(|event| event.path.is_some());
             events.map(|event| event.kind).collect::<Vec<_>>()
         };
+
         let actual = (kinds("/seen/n00").await, kinds("/seen/n01").await);
         let expected = (
             vec![EventKind::Created, EventKind::DataChanged],
@@ -98,6 +104,7 @@ async fn unreadable_znodes_are_marked() {
     let connect = fixture.zookeeper.connect();
     let owner = fixture.client().await;
     owner.auth("digest", b"owner:secret").await.unwrap();
+
     let only_owner = [Acl::new(Permission::ALL, AuthId::new("auth", ""))];
     let secret = CreateMode::Persistent.with_acls(Acls::new(&only_owner));
     owner.create("/secret", b"data", &secret).await.unwrap();
@@ -106,6 +113,7 @@ async fn unreadable_znodes_are_marked() {
         .await
         .unwrap();
     zookeeper::put(&owner, "/open/inner", b"data").await;
+
     let console = Console::start_live(&connect).await;
     for console in [&fixture.console, &console] {
         eventually("both are mirrored", TIMEOUT, async || {
@@ -119,6 +127,7 @@ async fn unreadable_znodes_are_marked() {
             if mirrored { Ok(()) } else { Err(rows) }
         })
         .await;
+
         assert!(!console.node("/secret").await.unwrap().readable);
         assert_eq!(console.children("/open").await.len(), 1);
         assert_eq!(
@@ -134,6 +143,7 @@ async fn chroot_paths_are_relative() {
     let connect = server.connect();
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/team/app/locks", b"").await;
+
     let console = Console::start_live(&format!("{connect}/team")).await;
     assert_eq!(console.children("/").await[0].name, "app");
     zookeeper::put(&client, "/team/app/later", b"").await;
@@ -147,6 +157,7 @@ async fn chroot_paths_are_relative() {
                 .into_iter()
                 .map(|row| row.name)
                 .collect();
+
             if names == ["later", "locks"] {
                 Ok(())
             } else {

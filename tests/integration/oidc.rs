@@ -35,6 +35,7 @@ impl OidcFixture {
             "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
         let toml = idp.console_config(folder.path()) + roles;
         let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
+
         Self {
             idp,
             console,
@@ -61,11 +62,13 @@ impl OidcFixture {
             cookie.contains("SameSite=Lax") && cookie.contains("HttpOnly"),
             "{cookie}"
         );
+
         let location = reply.headers["location"].to_str().unwrap();
         assert!(
             location.starts_with(&format!("{}/authorize?", self.idp.issuer)),
             "{location}"
         );
+
         (
             AuthorizationRequest::parse(location),
             cookie.split(';').next().unwrap().to_owned(),
@@ -110,6 +113,7 @@ fn session_cookie(reply: &Reply) -> Option<String> {
         .get_all("set-cookie")
         .iter()
         .filter_map(|cookie| cookie.to_str().ok());
+
     cookies
         .find(|cookie| !cookie.contains("-oidc="))?
         .split(';')
@@ -138,6 +142,7 @@ async fn provider_signs_in_its_users() {
         (method.mode, method.start.as_deref()),
         (AuthMode::Oidc, Some("/oidc/start"))
     );
+
     let (request, _) = fixture.start_sign_in("", &[]).await;
     for (name, value) in [
         ("response_type", "code"),
@@ -146,6 +151,7 @@ async fn provider_signs_in_its_users() {
     ] {
         assert_eq!(request.get(name), value);
     }
+
     assert_eq!(
         request.get("redirect_uri"),
         "http://127.0.0.1:9180/oidc/callback"
@@ -167,6 +173,7 @@ async fn provider_signs_in_its_users() {
             "{}",
             reply.text
         );
+
         let cookie = session_cookie(&reply).unwrap();
         let user = fixture.console.with_cookie(&cookie);
         let session: UserBody = user.get_json("/session").await;
@@ -174,11 +181,13 @@ async fn provider_signs_in_its_users() {
             session.subject,
             format!("oidc:{}#sub-1", fixture.idp.issuer)
         );
+
         assert_eq!(
             (session.role, session.mode, session.approver),
             (Role::Admin, AuthMode::Oidc, true)
         );
     }
+
     // Users are identified by issuer and subject, not by name.
     let other = fixture
         .sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-7"))
@@ -196,17 +205,20 @@ async fn provider_signs_in_its_users() {
 async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
     let now = zooscope::clock::now().0 / 1_000;
+
     for signature in INVALID_SIGNATURES {
         assert_refused(
             &fixture.sign_in(signature, |_| {}).await,
             &format!("{signature:?}"),
         );
     }
+
     let tampered = fixture
         .sign_in(TokenSignature::Tampered, |claims| {
             claims["groups"] = json!(["staff"])
         })
         .await;
+
     assert_refused(&tampered, "tampered");
     let invalid: [(&str, Value); 20] = [
         ("iss", json!("https://evil.example")),
@@ -230,12 +242,14 @@ async fn invalid_tokens_are_refused() {
         ("groups", json!({"zk": true})),
         ("groups", Value::Null),
     ];
+
     for (claim, value) in invalid {
         let reply = fixture
             .sign_in(TokenSignature::Rsa, |claims| {
                 set_claim(claims, claim, &value)
             })
             .await;
+
         let error = assert_refused(&reply, &format!("{claim} = {value}"));
         assert_eq!(
             error == SignInError::NoRole,
@@ -243,6 +257,7 @@ async fn invalid_tokens_are_refused() {
             "{claim} = {value}: {error:?}"
         );
     }
+
     let (request, state_cookie) = fixture.start_sign_in("", &[]).await;
     let none = fixture.idp.issue_code(&request, None, TokenSignature::Rsa);
     assert_refused(
@@ -253,6 +268,7 @@ async fn invalid_tokens_are_refused() {
         fixture.idp.key_request_count() <= 3,
         "unknown keys don't cause many requests to the provider"
     );
+
     assert!(
         !fixture.console.log().contains(CLIENT_SECRET),
         "nothing secret is logged"
@@ -270,6 +286,7 @@ async fn code_is_single_use_and_bound_to_browser() {
             .issue_code(&request, Some(&claims), TokenSignature::Rsa);
         (request, state_cookie, code)
     };
+
     let (request, state_cookie, code) = authorize().await;
     let state = request.get("state").to_owned();
     let other = fixture.start_sign_in("", &[]).await.1;
@@ -295,6 +312,7 @@ async fn code_is_single_use_and_bound_to_browser() {
         &fixture.finish_sign_in(&request, &state_cookie, &code).await,
         "a replay",
     );
+
     let (later, state_cookie, _) = authorize().await;
     assert_refused(
         &fixture.finish_sign_in(&later, &state_cookie, &code).await,
@@ -317,6 +335,7 @@ async fn code_is_single_use_and_bound_to_browser() {
             what,
         );
     }
+
     let (request, state_cookie, code) = authorize().await;
     let mixed = format!(
         "/oidc/callback?code={code}&state={}&iss=https://evil.example",
@@ -326,6 +345,7 @@ async fn code_is_single_use_and_bound_to_browser() {
         &fixture.get(&mixed, &[("cookie", &state_cookie)]).await,
         "a response of another provider",
     );
+
     let (request, state_cookie, _) = authorize().await;
     let denied = format!(
         "/oidc/callback?error=access_denied&state={}",
@@ -336,6 +356,7 @@ async fn code_is_single_use_and_bound_to_browser() {
         "the provider refuses",
     );
     assert_eq!(error, SignInError::Refused);
+
     // A stolen code is useless without its verifier.
     let (victim, _, code) = authorize().await;
     let (request, state_cookie, _) = authorize().await;
@@ -365,6 +386,7 @@ async fn step_up_needs_fresh_proof_of_same_user() {
         Some(SignInError::Ended),
         "step-up needs a session"
     );
+
     let now = zooscope::clock::now().0 / 1_000;
     let cookie = session_cookie(&fixture.sign_in(TokenSignature::Rsa, |_| {}).await).unwrap();
     let step_up = async |change: &dyn Fn(&mut Value)| {
@@ -375,6 +397,7 @@ async fn step_up_needs_fresh_proof_of_same_user() {
             (request.get("prompt"), request.get("max_age")),
             ("login", "0")
         );
+
         let mut claims = fixture.idp.claims(&request, "sub-1", &["zk"]);
         change(&mut claims);
         let code = fixture
@@ -382,10 +405,12 @@ async fn step_up_needs_fresh_proof_of_same_user() {
             .issue_code(&request, Some(&claims), TokenSignature::Rsa);
         fixture.finish_sign_in(&request, &state_cookie, &code).await
     };
+
     assert_refused(
         &step_up(&|claims| claims["auth_time"] = json!(now - 3_600)).await,
         "an old authentication",
     );
+
     let missing = |claims: &mut Value| drop(claims.as_object_mut().unwrap().remove("auth_time"));
     assert_refused(&step_up(&missing).await, "no proof");
     assert_refused(
@@ -404,16 +429,19 @@ async fn only_provider_signs_users_out() {
         let request = request.header("content-type", "application/x-www-form-urlencoded");
         fixture.console.send(request.body(form)).await
     };
+
     let signed_in = async || {
         let reply = fixture.sign_in(TokenSignature::Rsa, |_| {}).await;
         session_cookie(&reply).unwrap_or_else(|| panic!("{}: {}", reply.status, reply.text))
     };
+
     let first = signed_in().await;
     let second = signed_in().await;
     let other = fixture
         .sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2"))
         .await;
     let other = session_cookie(&other).unwrap();
+
     let is_signed_in = async |cookie: &str| {
         fixture
             .console
@@ -423,6 +451,7 @@ async fn only_provider_signs_users_out() {
             .status
             == 200
     };
+
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let now = zooscope::clock::now().0 / 1_000;
 
@@ -434,6 +463,7 @@ async fn only_provider_signs_users_out() {
     {
         invalid.push(("invalid signature", valid(), signature));
     }
+
     for (what, change) in [
         ("iss", json!({"iss": "http://127.0.0.1:1"})),
         ("aud", json!({"aud": "another"})),
@@ -466,10 +496,12 @@ async fn only_provider_signs_users_out() {
         }
         invalid.push((what, claims, TokenSignature::Rsa));
     }
+
     for (number, (what, claims, signature)) in invalid.iter().enumerate() {
         if number % 10 == 9 {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }
+
         let reply = post_logout(&fixture.idp.sign(claims, *signature)).await;
         assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
         assert!(
@@ -477,9 +509,11 @@ async fn only_provider_signs_users_out() {
             "{what}"
         );
     }
+
     for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
         assert!(post_logout(text).await.status >= 400, "{text}");
     }
+
     let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
     assert_eq!(fixture.console.send(without_token).await.status, 400);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
@@ -487,6 +521,7 @@ async fn only_provider_signs_users_out() {
     let user = fixture.console.with_cookie(&first);
     let mut stream = user.stream(Codec::Json).await;
     stream.load(View::Overview).await;
+
     let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
     let reply = post_logout(&token).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
@@ -499,8 +534,10 @@ async fn only_provider_signs_users_out() {
         is_signed_in(&other).await,
         "other users keep their sessions"
     );
+
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
+
     // A logout token works once.
     let third = signed_in().await;
     assert_eq!(post_logout(&token).await.status, 400);
@@ -521,6 +558,7 @@ async fn only_provider_signs_users_out() {
         let post_logout = &post_logout;
         async move { post_logout(&token).await.status }
     });
+
     let statuses = futures::future::join_all(flood).await;
     assert!(
         statuses.iter().filter(|status| **status == 503).count() >= 50,

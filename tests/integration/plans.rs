@@ -17,10 +17,12 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let fixture = start_with_users("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
+
     // Separate transactions, so that each item has its own czxid.
     for _ in 0..4 {
         create_items(&client, "/ticket/queue", "item", 1).await;
     }
+
     let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/ticket/queue", 4).await;
 
@@ -37,6 +39,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
         let reply = ann
             .post(&format!("/clusters/{CLUSTER}/plans"), &changed)
             .await;
+
         assert_eq!(
             reply.problem().code,
             RefusalCode::Changed,
@@ -44,6 +47,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             reply.text
         );
     }
+
     let plan = ann.plan(&action).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "ticket-1");
     for index in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
@@ -54,6 +58,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             .await;
         assert_eq!(reply.problem().code, RefusalCode::UnknownPlan);
     }
+
     assert_eq!(
         eve.post_execution(&plan.digest, &request)
             .await
@@ -61,10 +66,12 @@ async fn plan_is_bound_to_user_and_executed_once() {
             .code,
         RefusalCode::UnknownPlan
     );
+
     client
         .set_data(items[0].path.as_str(), b"item 0", None)
         .await
         .unwrap();
+
     let reply = ann.post_execution(&plan.digest, &request).await;
     if reply.status == 200 {
         assert_eq!(
@@ -85,9 +92,11 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let plan = ann.plan(&dead_letter_action(&items[1])).await.unwrap();
     let done = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(done.outcome, Outcome::Done);
+
     // A repeated request returns the first outcome.
     let again = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(again.audit_id, done.audit_id);
+
     // Idempotency keys of other users are unknown too.
     assert_eq!(
         eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code,
@@ -104,6 +113,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
         .plan(&dead_letter_action(items.last().unwrap()))
         .await
         .unwrap();
+
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/ticket/queue"}});
     let bulk = ann.plan_bulk(&bulk).await.unwrap();
     let execute_bulk = async |user: &ApiClient, key: &str| {
@@ -112,6 +122,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             .unwrap_err()
             .code
     };
+
     assert_eq!(execute_bulk(&eve, "bulk-1").await, RefusalCode::UnknownPlan);
     console
         .add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n")
@@ -129,6 +140,7 @@ async fn concurrent_executions_run_plan_once() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/once/queue", "item", 1).await;
+
     let bob = console.sign_in("bob").await;
     bob.wait_for_items("/once/queue", 1).await;
     let put = json!({"type": "put", "queue": "/once/queue", "data": "bmV3"});
@@ -136,6 +148,7 @@ async fn concurrent_executions_run_plan_once() {
         .plan(&serde_json::from_value(put).unwrap())
         .await
         .unwrap();
+
     // The first execution is paused.
     console.arm_failpoint("intent", 1);
     let second = async {
@@ -147,6 +160,7 @@ async fn concurrent_executions_run_plan_once() {
     let (first, second) = tokio::join!(bob.post_confirmation(&plan, "once-1"), second);
     assert_eq!(first.json::<ExecutionResult>().outcome, Outcome::Done);
     assert_eq!(second.problem().code, RefusalCode::UnknownPlan);
+
     bob.wait_for_items("/once/queue", 2).await;
     assert_eq!(
         client.list_children("/once/queue").await.unwrap().len(),
@@ -160,12 +174,14 @@ async fn action_limit_covers_all_sessions_of_user() {
     let fixture = start_with_users("[limits]\nactions_per_minute = 3\n").await;
     let console = &fixture.console;
     create_items(&fixture.client().await, "/pace/queue", "item", 6).await;
+
     let items = console
         .sign_in("ann")
         .await
         .wait_for_items("/pace/queue", 6)
         .await;
     let mut codes = Vec::new();
+
     for (number, item) in items.iter().enumerate().take(5) {
         // Every action uses a new session.
         let ann = console.sign_in("ann").await;
@@ -173,12 +189,14 @@ async fn action_limit_covers_all_sessions_of_user() {
         let reply = ann
             .post_confirmation(&plan, &format!("pace-{number}"))
             .await;
+
         codes.push(if reply.status == 200 {
             None
         } else {
             Some(reply.problem().code)
         });
     }
+
     assert_eq!(
         codes,
         [
@@ -224,6 +242,7 @@ async fn item_changed_before_transaction_is_kept() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/changed/queue", "item", 5).await;
+
     let items = console.wait_for_items("/changed/queue", 5).await;
     // Before the znode is read, after it, and right before the transaction.
     let changes = [
@@ -233,6 +252,7 @@ async fn item_changed_before_transaction_is_kept() {
         ("read", false),
         ("read_again", false),
     ];
+
     for (item, (point, recreated)) in items.iter().zip(changes) {
         let path = item.path.as_str();
         assert_refused_after(console, &Action::Delete(item.into()), point, async || {
@@ -253,11 +273,13 @@ async fn holder_in_recreated_directory_is_kept() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
+
     let create_holder = async || {
         zookeeper::put(&client, "/again/lock", b"").await;
         let prefix = format!("/again/lock/{}__lock__", "0123456789abcdef".repeat(2));
         create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await
     };
+
     for point in ["intent", "read", "prepared", "read_again"] {
         let path = create_holder().await;
         let holder = eventually("the holder is shown", TIMEOUT, async || {
@@ -270,6 +292,7 @@ async fn holder_in_recreated_directory_is_kept() {
             }
         })
         .await;
+
         // The new directory repeats the sequence number, so the znode has the same name.
         assert_refused_after(console, &release_action(&holder), point, async || {
             client.delete(&path, None).await.unwrap();
@@ -289,11 +312,13 @@ async fn evict_with_additional_lock_needs_new_review() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     kazoo.connect_client("owner").await;
+
     for name in ["one", "two"] {
         kazoo
             .create("owner", name, "Lock", &format!("/more/{name}"), json!({}))
             .await;
     }
+
     kazoo.hold("one").await;
     let session = console.wait_for_holder("/more/one").await.session.unwrap();
     let reviewed = console
@@ -301,19 +326,23 @@ async fn evict_with_additional_lock_needs_new_review() {
         .await
         .unwrap();
     assert_eq!(reviewed.deleted_znodes().count(), 1);
+
     // The session acquires another lock during the review.
     kazoo.hold("two").await;
     console.wait_for_holder("/more/two").await;
+
     let refused = console.execute_plan(&reviewed, "more-1").await.unwrap_err();
     assert_eq!(
         (refused.status, refused.code),
         (409, RefusalCode::PlanChanged)
     );
+
     let plan = refused.plan.expect("the new plan");
     assert!(
         plan.deleted_znodes().count() == 2 && plan.digest != reviewed.digest,
         "{plan:?}"
     );
+
     for path in ["/more/one", "/more/two"] {
         console.wait_for_holder(path).await;
     }

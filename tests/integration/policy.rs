@@ -41,10 +41,12 @@ async fn created_parent_directories_need_permission() {
     let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     let ann = fixture.console.sign_in("ann").await;
+
     let dead_letter = async |queue: &str| {
         create_items(&client, queue, "item", 3).await;
         dead_letter_action(&ann.wait_for_items(queue, 3).await[0])
     };
+
     let denied = dead_letter("/made/shut").await;
     let refused = ann.plan(&denied).await.unwrap_err();
     assert_eq!(
@@ -52,8 +54,10 @@ async fn created_parent_directories_need_permission() {
         RefusalCode::Forbidden,
         "`/closed` itself would be created: {refused:?}"
     );
+
     ann.execute_action(&dead_letter("/made/free").await).await;
     assert_eq!(child_names(&client, "/open/in/letters").await.len(), 1);
+
     // Existing directories need no permission.
     zookeeper::put(&client, "/closed/in", b"").await;
     ann.wait_for_plan(&denied).await;
@@ -71,6 +75,7 @@ async fn policy_rules_restrict_actions_by_path() {
     let free = hold_lock(&kazoo, &bob, "/free/lock").await;
     let pay = hold_lock(&kazoo, &bob, "/pay/lock").await;
     let fixed = hold_lock(&kazoo, &bob, "/fixed/lock").await;
+
     for (user, action, allowed) in [
         (&vic, &free, false),
         (&ann, &free, true),
@@ -87,6 +92,7 @@ async fn policy_rules_restrict_actions_by_path() {
             (!allowed).then_some(RefusalCode::Forbidden),
             "{action:?}"
         );
+
         let path = action.path().unwrap().to_string();
         let permissions: PermissionsBody = user
             .get_json(&format!("/clusters/test/may?path={path}"))
@@ -96,15 +102,18 @@ async fn policy_rules_restrict_actions_by_path() {
             .iter()
             .find(|permission| permission.permission == "release")
             .unwrap();
+
         assert_eq!(
             (release.allowed, release.because.is_none()),
             (allowed, allowed),
             "{path}"
         );
     }
+
     // A plan belongs to the user who reviewed it.
     let plan = plan_with_requirements(&bob, &pay).await;
     assert_eq!(plan.requirements.tickets, ["INC-*"]);
+
     let body = confirmation(&plan.plan.confirm.expected, "pay-1");
     assert_eq!(
         execution_error(&ann, &plan.plan, &body).await,
@@ -118,6 +127,7 @@ async fn policy_rules_restrict_actions_by_path() {
         execution_error(&bob, &plan.plan, &body).await,
         RefusalCode::NoTicket
     );
+
     let other = ExecuteRequest {
         ticket: Some("CHG-1".into()),
         ..body.clone()
@@ -126,6 +136,7 @@ async fn policy_rules_restrict_actions_by_path() {
         execution_error(&bob, &plan.plan, &other).await,
         RefusalCode::NoTicket
     );
+
     let with_ticket = ExecuteRequest {
         ticket: Some("INC-7".into()),
         ..body
@@ -144,6 +155,7 @@ async fn policy_rules_restrict_actions_by_path() {
     ] {
         assert_eq!(entry[key], value, "{key}");
     }
+
     let own_log: AuditPage = ann.get_json("/audit").await;
     assert!(
         own_log
@@ -152,6 +164,7 @@ async fn policy_rules_restrict_actions_by_path() {
             .all(|entry| entry.subject == "local:ann"),
         "{own_log:?}"
     );
+
     let entries: Vec<_> = own_log
         .items
         .iter()
@@ -165,6 +178,7 @@ async fn policy_rules_restrict_actions_by_path() {
     );
     assert_eq!(own_log.items[0].path, fixed.path().map(ToString::to_string));
     assert!(!own_log.items[0].detail.as_ref().unwrap().is_empty());
+
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
     assert_eq!(console.post("/login", &wrong).await.status, 401);
     let logins = bob
@@ -180,11 +194,13 @@ async fn policy_rules_restrict_actions_by_path() {
     let first = hold_lock(&kazoo, &bob, "/slow/one").await;
     let second = hold_lock(&kazoo, &bob, "/slow/two").await;
     ann.execute_action(&first).await;
+
     let plan = ann.plan(&second).await.unwrap();
     assert_eq!(
         ann.execute_plan(&plan, "slow-2").await.unwrap_err().code,
         RefusalCode::TooMany
     );
+
     // The limit applies to the user, not to the session.
     let again = console.sign_in("ann").await;
     assert_eq!(
@@ -210,6 +226,7 @@ async fn approved_action_is_executed_once() {
     let action = hold_lock(&kazoo, &ann, "/two/lock").await;
     let plan = plan_with_requirements(&ann, &action).await;
     assert_eq!(plan.requirements.approvals, 1);
+
     let plan = plan.plan;
     let body = confirmation(&plan.confirm.expected, "two-1");
     let request_approval = async || {
@@ -217,6 +234,7 @@ async fn approved_action_is_executed_once() {
         assert_eq!(reply.status, 202, "{}", reply.text);
         reply.json::<ApprovalRequired>().approval
     };
+
     let approval = request_approval().await;
     assert_eq!(
         request_approval().await.id,
@@ -227,6 +245,7 @@ async fn approved_action_is_executed_once() {
         (approval.requested_by.as_str(), approval.state),
         ("ann", ApprovalState::Waiting)
     );
+
     let list =
         async |user: &ApiClient| user.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
     assert_eq!(
@@ -250,16 +269,19 @@ async fn approved_action_is_executed_once() {
             expected
         );
     }
+
     let other = json!({"digest": "another", "reason": "seen"});
     assert_eq!(
         eve.post(&approve, &other).await.problem().code,
         RefusalCode::Changed
     );
+
     let (first, second) =
         tokio::join!(eve.post(&approve, &decision), bob.post(&approve, &decision));
     let mut statuses = [first.status, second.status];
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 409], "{} {}", first.text, second.text);
+
     // The approval is valid for this reason and user only.
     let reason = ExecuteRequest {
         reason: "something else".into(),
@@ -267,6 +289,7 @@ async fn approved_action_is_executed_once() {
         ..body.clone()
     };
     assert_eq!(ann.post_execution(&plan.digest, &reason).await.status, 202);
+
     let by_bob = ExecuteRequest {
         idempotency_key: "two-3".into(),
         ..body.clone()
@@ -286,12 +309,14 @@ async fn approved_action_is_executed_once() {
     let reply = ann.post_execution(&plan.digest, &body).await;
     let executed: ExecutionResult = reply.json();
     assert_eq!(executed.outcome, Outcome::Done, "{}", reply.text);
+
     let old_holder = kazoo.report().await.get("-two-lock").unwrap().clone();
     assert_eq!(
         old_holder.holds,
         Some(true),
         "the old holder is not notified"
     );
+
     // A repeated request returns the first outcome.
     assert_eq!(
         ann.post_execution(&plan.digest, &body)
@@ -300,12 +325,14 @@ async fn approved_action_is_executed_once() {
             .audit_id,
         executed.audit_id
     );
+
     let again = ExecuteRequest {
         idempotency_key: "two-4".into(),
         ..body
     };
     let repeated = ann.post_execution(&plan.digest, &again).await;
     assert_ne!(repeated.status, 200, "{}", repeated.text);
+
     let audit: Value = bob.get_json("/audit?limit=100").await;
     let text = audit.to_string();
     assert!(
@@ -321,6 +348,7 @@ async fn changed_action_is_not_approved_or_executed() {
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+
     let request_approval = async |path: &str, key: &str| {
         let action = hold_lock(&kazoo, &ann, path).await;
         let plan = ann.plan(&action).await.unwrap();
@@ -328,6 +356,7 @@ async fn changed_action_is_not_approved_or_executed() {
         let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
         (plan, body, waiting.approval.id)
     };
+
     let (plan, body, id) = request_approval("/two/rejected", "r-1").await;
     let decision = json!({"digest": plan.digest, "reason": "no"});
     assert_eq!(
@@ -349,9 +378,11 @@ async fn changed_action_is_not_approved_or_executed() {
             .status,
         200
     );
+
     kazoo.release("-two-drifts").await.unwrap();
     kazoo.wait_for_state("-two-drifts", ObjectState::Idle).await;
     wait_until_changed(&ann, &id).await;
+
     let reply = ann.post_execution(&plan.digest, &body).await;
     assert_ne!(reply.status, 200, "{}", reply.text);
 
@@ -359,6 +390,7 @@ async fn changed_action_is_not_approved_or_executed() {
     kazoo.release("-two-gone").await.unwrap();
     kazoo.wait_for_state("-two-gone", ObjectState::Idle).await;
     wait_until_changed(&bob, &id).await;
+
     let decision = json!({"digest": plan.digest, "reason": "yes"});
     let reply = bob
         .post(&format!("/approvals/{id}/approve"), &decision)
@@ -400,6 +432,7 @@ async fn freeze_survives_restart() {
         ann.plan(&action).await.unwrap_err().code,
         RefusalCode::Frozen
     );
+
     let unfreeze = ann
         .post("/freeze", &json!({"on": false, "reason": "it is over"}))
         .await;
@@ -408,6 +441,7 @@ async fn freeze_survives_restart() {
         RefusalCode::Forbidden,
         "only administrators unfreeze"
     );
+
     fixture.console.restart().await;
     let bob = fixture.console.sign_in("bob").await;
     assert_eq!(
@@ -421,6 +455,7 @@ async fn freeze_survives_restart() {
         200
     );
     bob.wait_for_plan(&action).await;
+
     bob.execute_action(&action).await;
 }
 
@@ -433,12 +468,14 @@ async fn old_sign_in_requires_step_up() {
     let action = hold_lock(&kazoo, &ann, "/up/lock").await;
     let plan = plan_with_requirements(&ann, &action).await;
     assert_eq!(plan.requirements.step_up_ms, Some(3_000));
+
     tokio::time::sleep(Duration::from_millis(3_100)).await;
     let body = confirmation(&plan.plan.confirm.expected, "up-1");
     assert_eq!(
         execution_error(&ann, &plan.plan, &body).await,
         RefusalCode::StepUp
     );
+
     let reply = ann
         .post(
             "/session/step-up",
@@ -459,6 +496,7 @@ async fn restore_can_require_approval() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 2).await;
+
     let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/two/queue", 2).await;
     let (_, deleted) = ann
@@ -474,6 +512,7 @@ async fn restore_can_require_approval() {
     let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
     let approvals: Vec<ApprovalBody> = eve.get_json("/approvals").await;
     assert!(!approvals[0].changed, "{approvals:?}");
+
     let decision = json!({"digest": plan.digest, "reason": "seen"});
     let reply = eve
         .post(
@@ -482,6 +521,7 @@ async fn restore_can_require_approval() {
         )
         .await;
     assert_eq!(reply.status, 200, "{}", reply.text);
+
     let restored = ann.execute(&plan.digest, &body).await.unwrap();
     assert_eq!(restored.outcome, Outcome::Done, "{:?}", restored.refusal);
     let audit: Value = console
@@ -503,6 +543,7 @@ async fn denial_applies_to_actions_without_path() {
         eve.post("/freeze", &freeze).await.problem().code,
         RefusalCode::Forbidden
     );
+
     let decision = json!({"digest": "none", "reason": "seen"});
     assert_eq!(
         eve.post("/approvals/none/approve", &decision)
@@ -512,6 +553,7 @@ async fn denial_applies_to_actions_without_path() {
         RefusalCode::Forbidden
     );
     assert_eq!(bob.post("/freeze", &freeze).await.status, 200);
+
     let audit: AuditPage = bob.get_json("/audit?limit=100").await;
     assert!(
         audit.items.iter().all(|entry| entry.subject == "local:bob"),

@@ -47,9 +47,11 @@ async fn private_znodes_come_and_go_in_one_session() {
             .await
             .unwrap();
     }
+
     for directory in ["/app/small", "/app/large"] {
         wait_for_children(console, directory, &[("a", false)]).await;
     }
+
     let node = console.node("/app/small/a").await.unwrap();
     assert!(!node.readable && node.data.0.is_empty(), "{node:?}");
     assert!(console.cluster_info().await.info.has_private_znodes);
@@ -79,6 +81,7 @@ async fn readable_znode_below_a_private_one_survives_a_new_scan() {
         .await
         .unwrap();
     owner.create("/app/lock", b"", &PERSISTENT).await.unwrap();
+
     let holder = contend(&owner, "/app/lock", &EPHEMERAL_SEQUENTIAL).await;
     wait_for_order(console, "/app/lock", std::slice::from_ref(&holder)).await;
 
@@ -104,6 +107,7 @@ async fn private_members_follow_and_get_their_owners() {
         zookeeper::session_id(&owner)
     );
     assert_eq!(holder.identity, None);
+
     let refusal = console
         .plan(&Action::Release(holder.into()))
         .await
@@ -147,6 +151,7 @@ async fn private_lock_without_dump_is_no_warning() {
     let (fixture, owner) = start(options).await;
     let options = private::options(CreateMode::EphemeralSequential);
     zookeeper::put(&owner, "/lock", b"").await;
+
     let order = [
         contend(&owner, "/lock", &options).await,
         contend(&owner, "/lock", &options).await,
@@ -164,20 +169,24 @@ async fn private_lock_without_dump_is_no_warning() {
 #[tokio::test]
 async fn private_holder_keeps_its_age_until_it_is_replaced() {
     const LOCK: &str = "/ha/ActiveStandbyElectorLock";
+
     let (fixture, first) = start(zookeeper::options()).await;
     let console = &fixture.console;
     let second = private::client(&fixture.zookeeper.connect()).await;
+
     let wait_for_owner = async |client: &Client| {
         let owner = Some(SessionId(client.session_id().0));
         console
             .wait_for_lock(LOCK, |lock| lock.holders[0].session == owner)
             .await
     };
+
     zookeeper::put(&first, "/ha", b"").await;
     first
         .create(LOCK, b"", &private::options(CreateMode::Ephemeral))
         .await
         .unwrap();
+
     let before = wait_for_owner(&first).await;
     assert!(!before.held_seen, "no event has shown when it was acquired");
 
@@ -198,6 +207,7 @@ async fn private_holder_keeps_its_age_until_it_is_replaced() {
         ],
     )
     .await;
+
     assert_eq!(wait_for_owner(&first).await.held_since, before.held_since);
 
     let mut replacement = second.new_multi_writer();
@@ -214,6 +224,7 @@ async fn lock_follows_after_its_acls_are_tightened() {
     let (fixture, owner) = start(zookeeper::options()).await;
     let console = &fixture.console;
     zookeeper::put(&owner, "/lock", b"").await;
+
     let holder = contend(&owner, "/lock", &EPHEMERAL_SEQUENTIAL).await;
     let waiter = contend(&owner, "/lock", &EPHEMERAL_SEQUENTIAL).await;
     wait_for_order(console, "/lock", &[holder.clone(), waiter.clone()]).await;
@@ -233,11 +244,13 @@ async fn lock_follows_after_its_acls_are_tightened() {
         console.lock("/lock").await.map_or(Ok(()), Err)
     })
     .await;
+
     let problem = console
         .get("/clusters/test/locks/at?path=/lock")
         .await
         .problem();
     assert!(problem.detail.contains("no READ permission"), "{problem:?}");
+
     owner.delete(&waiter, None).await.unwrap();
     loosen(&owner, "/lock").await;
     wait_for_order(console, "/lock", &[last]).await;
@@ -253,23 +266,27 @@ async fn data_leaves_the_console_when_read_is_taken_away() {
             console.wait_for_version(path, version).await;
         }
     }
+
     let values = async |path: &str| -> Vec<ZnodeValue> {
         console
             .get_json(&format!("/clusters/test/node/values?path={path}"))
             .await
     };
+
     let search = async || {
         console
             .get_json::<Value>("/clusters/test/search?q=second-secret")
             .await
             .to_string()
     };
+
     assert_eq!(values("/app/opened").await.len(), 1);
     assert!(search().await.contains("/app/opened"));
 
     tighten(&owner, "/app/opened").await;
     tighten(&owner, "/app/untouched").await;
     assert!(!console.node("/app/opened").await.unwrap().readable);
+
     wait_for_children(console, "/app", &[("opened", false), ("untouched", false)]).await;
 
     assert_eq!(
@@ -277,10 +294,12 @@ async fn data_leaves_the_console_when_read_is_taken_away() {
         (vec![], vec![])
     );
     assert!(!search().await.contains("/app/"));
+
     let children = console
         .get("/clusters/test/children?path=/app&values=true")
         .await
         .text;
+
     assert!(
         !children.contains("c2Vjb25k"),
         "`second` in base64: {children}"

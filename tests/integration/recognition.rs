@@ -14,6 +14,7 @@ async fn unknown_lock_is_found_by_its_watches() {
     let console = &fixture.console;
     let path = "/rust/app";
     let observer = fixture.client().await;
+
     for (index, name) in ["first", "second", "third", "fourth"]
         .into_iter()
         .enumerate()
@@ -24,6 +25,7 @@ async fn unknown_lock_is_found_by_its_watches() {
         peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
+
     // Listing the locks makes the console query watches.
     let lock = eventually("the lock is listed", TIMEOUT, async || {
         let locks = console.locks().await;
@@ -34,6 +36,7 @@ async fn unknown_lock_is_found_by_its_watches() {
     })
     .await
     .lock;
+
     assert_eq!(
         (lock.kind, lock.confidence, lock.blocked),
         (LockKind::Mutex, Confidence::Likely, 3)
@@ -42,6 +45,7 @@ async fn unknown_lock_is_found_by_its_watches() {
     drop(killed);
     peer.wait_for_state("second", ObjectState::Holding).await;
     assert_eq!(matching_lock(console, &peer, path).await.blocked, 2);
+
     peer.release("second").await.unwrap();
     peer.wait_for_state("third", ObjectState::Holding).await;
     peer.release("third").await.unwrap();
@@ -56,6 +60,7 @@ async fn zookeeper_client_lock_is_recognised() {
     let first = fixture.client().await;
     let second = fixture.client().await;
     zookeeper::put(&first, "/z/lock", b"").await;
+
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator("/z/lock", "lock-").unwrap();
     let held = first.lock(prefix(), b"one", options()).await.unwrap();
@@ -68,6 +73,7 @@ async fn zookeeper_client_lock_is_recognised() {
                 .map(LockClient::into_owned)
         }
     });
+
     let lock = fixture
         .console
         .wait_for_lock("/z/lock", |lock| lock.blocked == 1)
@@ -87,6 +93,7 @@ async fn zookeeper_client_lock_is_recognised() {
         lock.waiters[0].session.unwrap().to_string(),
         zookeeper::session_id(&second)
     );
+
     drop(held);
     let acquired = waiting.await.unwrap().unwrap();
     let is_second = |holder: &Member| holder.path.as_str() == acquired.lock_path();

@@ -31,6 +31,7 @@ async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
             client = None;
             continue;
         }
+
         n += 1;
         let path = |n: u64| format!("/load/n{}", n % 400);
         let done = tokio::time::timeout(Duration::from_secs(2), async {
@@ -80,6 +81,7 @@ async fn killed_server_is_mirrored_again() {
     for _ in 0..wait::env_count("ZOOSCOPE_KILLS", 1) {
         kill_under_load(&mut fixture).await;
     }
+
     let gaps = journal_gaps(&fixture.console).await;
     assert!(
         gaps.iter().any(|note| note.contains("disconnected for")),
@@ -100,6 +102,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
         status == ClusterStatus::Stale
     })
     .await;
+
     assert!(
         error.is_some_and(|error| error.len() > 20),
         "the reason is shown"
@@ -108,6 +111,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
         !fixture.console.children("/still").await.is_empty(),
         "the last known state is still shown"
     );
+
     tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.zookeeper.restart().await.unwrap();
     let restarted_at = Instant::now();
@@ -116,6 +120,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
     for load in loads {
         load.await.unwrap();
     }
+
     let observer = fixture.client().await;
     // `make soak` runs this test alone.
     let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 {
@@ -130,6 +135,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
         limit.saturating_sub(restarted_at.elapsed()),
     )
     .await;
+
     wait_for_status(&fixture.console, limit, |status| {
         status == ClusterStatus::Live
     })
@@ -141,6 +147,7 @@ async fn new_session_streams_only_differences() {
     let server = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/kept", "n", 500, b"x").await;
+
     let proxy = Proxy::start(&server.connect()).await;
     let connect = proxy.connect();
     let config =
@@ -152,6 +159,7 @@ async fn new_session_streams_only_differences() {
     let id = stream
         .subscribe(View::Children(ChildRange::first(path, 1_000)))
         .await;
+
     let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
     stream.wait_for(id, "all children", has_total(500)).await;
     let counts = stream.counts;
@@ -164,19 +172,23 @@ async fn new_session_streams_only_differences() {
     zookeeper::put(&client, "/kept/during-the-outage", b"").await;
     client.delete("/kept/n000007", None).await.unwrap();
     zookeeper::put(&client, "/kept/and-another", b"").await;
+
     // Longer than the session timeout.
     tokio::time::sleep(Duration::from_secs(6)).await;
     proxy.heal();
+
     let after = console.wait_until_live(TIMEOUT).await;
     assert_ne!(
         before.info.session, after.info.session,
         "the session id has changed"
     );
+
     stream.wait_for(id, "the differences", has_total(501)).await;
     assert_eq!(
         stream.counts.snapshots, counts.snapshots,
         "no snapshot is sent again"
     );
+
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
     let gaps = journal_gaps(&console).await;
@@ -191,6 +203,7 @@ async fn flapping_connection_loses_no_changes() {
     let (fixture, proxy) = Fixture::start_behind_proxy("").await;
     let client = fixture.client().await;
     let console = &fixture.console;
+
     for n in 0..10 {
         zookeeper::put(&client, &format!("/flap/n{n}"), b"").await;
         proxy.reset();
@@ -198,6 +211,7 @@ async fn flapping_connection_loses_no_changes() {
         client.delete(&format!("/flap/n{n}"), None).await.unwrap();
         tokio::time::sleep(Duration::from_millis(150)).await;
     }
+
     assert_matches_tree(console, &client, "/flap", Duration::from_secs(10)).await;
     wait_for_status(console, Duration::from_secs(5), |status| {
         status == ClusterStatus::Live
@@ -214,12 +228,14 @@ async fn unresponsive_server_makes_mirror_stale() {
         status == ClusterStatus::Stale
     })
     .await;
+
     let noticed = paused_at.elapsed();
     fixture.zookeeper.resume().unwrap();
     wait_for_status(&fixture.console, Duration::from_secs(15), |status| {
         status == ClusterStatus::Live
     })
     .await;
+
     assert!(
         noticed < Duration::from_secs(6),
         "detected after {noticed:?}"
@@ -232,6 +248,7 @@ async fn invalid_reply_length_ends_session() {
     let connect = server.connect();
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/sound", "n", 500, b"x").await;
+
     let proxy = Proxy::start(&connect).await;
     let console = Console::start_live(&proxy.connect()).await;
     for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1]
@@ -251,6 +268,7 @@ async fn invalid_reply_length_ends_session() {
             }
         })
         .await;
+
         console.wait_until_live(TIMEOUT).await;
         eventually("the journal has a gap", TIMEOUT, async || {
             let events: Value = console.get_json("/clusters/test/events?limit=10000").await;
@@ -263,6 +281,7 @@ async fn invalid_reply_length_ends_session() {
             if gaps > number { Ok(()) } else { Err(events) }
         })
         .await;
+
         if let (Some(before), Some(after)) = (before, console.resident_kib()) {
             assert!(
                 after < before + 64 * 1024,
@@ -270,6 +289,7 @@ async fn invalid_reply_length_ends_session() {
             );
         }
     }
+
     zookeeper::put(&client, "/sound/after", b"x").await;
     assert_matches_tree(&console, &client, "/sound", Duration::from_secs(10)).await;
     console.assert_no_panic();

@@ -31,11 +31,13 @@ async fn released_semaphore_lease_passes_to_next() {
     for name in &names[..2] {
         fixture.peer.hold(name).await;
     }
+
     let observer = fixture.base.client().await;
     for (index, name) in names[2..].iter().enumerate() {
         fixture.peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/freed/semaphore-__lock__", index + 1).await;
     }
+
     let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
     let inner = fixture
         .console()
@@ -43,9 +45,11 @@ async fn released_semaphore_lease_passes_to_next() {
         .await
         .unwrap_err();
     assert!(inner.detail.contains("inner lock"), "{}", inner.detail);
+
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
     fixture.release_lost_lock(path, old).await;
+
     let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 1), "all leases are used");
     let old = &lock.holders[0].identity.clone().unwrap();
@@ -84,6 +88,7 @@ async fn released_lease_passes_to_next_request() {
         for name in &names[..2] {
             peer.start_acquiring(name).await;
         }
+
         let lock = fixture.wait_for_order(lock_path, &[&names[0]], &[]).await;
         let (plan, _) = fixture
             .console()
@@ -101,6 +106,7 @@ async fn released_lease_passes_to_next_request() {
             peer.report().await.get(&names[2]).unwrap().state,
             ObjectState::Idle
         );
+
         peer.start_acquiring(&names[2]).await;
         let report = peer.report().await;
         let holds = |name: &str| report.get(name).unwrap().holds;
@@ -114,6 +120,7 @@ async fn released_lease_passes_to_next_request() {
             Some(true),
             "{path}: the old holder does not notice"
         );
+
         fixture.wait_for_order(lock_path, &[&names[2]], &[]).await;
     }
 }
@@ -127,6 +134,7 @@ async fn orphaned_persistent_lock_is_released() {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral}))
             .await;
     }
+
     peer.hold("freed-persistent").await;
     peer.start_acquiring("freed-waiter").await;
     let lock = fixture
@@ -134,11 +142,13 @@ async fn orphaned_persistent_lock_is_released() {
         .await;
     peer.command(json!({"do": "end", "client": "freed-persistent"}))
         .await;
+
     let (plan, _) = fixture
         .console()
         .execute_action(&release_action(&lock.holders[0]))
         .await;
     assert!(clause_codes(&plan).contains(&"persistent_holder"));
+
     peer.wait_for_state("freed-waiter", ObjectState::Holding)
         .await;
     peer.release("freed-waiter").await.unwrap();
@@ -160,6 +170,7 @@ async fn orphaned_semaphore_lease_is_released() {
         peer.create_client(name, "PersistentSemaphore", path, json!({"leases": 2}))
             .await;
     }
+
     killed.hold("m0").await;
     peer.hold("m1").await;
     let observer = fixture.base.client().await;
@@ -168,6 +179,7 @@ async fn orphaned_semaphore_lease_is_released() {
         zookeeper::wait_for_children(&observer, "/freed/persistent-semaphore-__lock__", index + 1)
             .await;
     }
+
     let lock = fixture
         .wait_for_order(path, &["m0", "m1"], &["m2", "m3", "m4"])
         .await;
@@ -175,6 +187,7 @@ async fn orphaned_semaphore_lease_is_released() {
         (lock.kind, lock.confidence, lock.capacity),
         (LockKind::Semaphore, Confidence::Certain, Some(2))
     );
+
     // Releasing the inner lock would admit one client too many.
     let inner = fixture
         .console()
@@ -186,16 +199,19 @@ async fn orphaned_semaphore_lease_is_released() {
     // Leases of killed clients stay.
     drop(killed);
     fixture.hand_over("m1", &["m2"]).await;
+
     let lock = fixture
         .wait_for_order(path, &["m0", "m2"], &["m3", "m4"])
         .await;
     let lease = &lock.holders[0];
     assert_eq!(lease.session, None);
+
     let (plan, _) = fixture
         .console()
         .execute_action(&release_action(lease))
         .await;
     assert_eq!(plan.confirm.expected, "persistent-semaphore");
+
     peer.wait_for_state("m3", ObjectState::Holding).await;
     fixture.wait_for_order(path, &["m2", "m3"], &["m4"]).await;
     let report = peer.report().await;
@@ -204,6 +220,7 @@ async fn orphaned_semaphore_lease_is_released() {
         .values()
         .filter(|object| object.path == path && object.holds == Some(true));
     assert_eq!(holding.count(), 2, "all leases are used");
+
     for name in ["m2", "m3", "m4"] {
         peer.wait_for_state(name, ObjectState::Holding).await;
         peer.release(name).await.unwrap();
@@ -215,6 +232,7 @@ async fn evict_releases_all_locks_of_session() {
     let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("holder").await;
+
     let kinds = ["Lock", "WriteLock", "Semaphore", "Election"];
     let paths = kinds.map(|kind| format!("/evicted/{kind}"));
     for (kind, path) in kinds.iter().zip(&paths) {
@@ -228,11 +246,13 @@ async fn evict_releases_all_locks_of_session() {
             json!({"leases": 1, "identifier": held}),
         )
         .await;
+
         peer.hold(&held).await;
         peer.create_client(&waiter, kind, path, json!({"leases": 1}))
             .await;
         peer.start_acquiring(&waiter).await;
     }
+
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     for path in &paths {
         fixture
@@ -240,9 +260,11 @@ async fn evict_releases_all_locks_of_session() {
             .wait_for_lock(path, |lock| lock.blocked == 1)
             .await;
     }
+
     let plan = fixture.evict(&paths, "holder/evicted/Lock").await;
     assert_eq!((plan.deleted_znodes().count(), plan.excluded.len()), (4, 0));
     assert_eq!(plan.subject.as_str(), "/evicted/Election");
+
     for path in &paths {
         fixture
             .release_lost_lock(path, &format!("holder{path}"))

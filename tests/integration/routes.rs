@@ -23,6 +23,7 @@ pub(crate) fn routes() -> Vec<(String, String)> {
             .map(|rest| rest.split_once("\",").unwrap())
             .collect()
     };
+
     let mut routes = BTreeSet::new();
     for method in ["get", "post", "put", "delete"] {
         routes.extend(
@@ -31,12 +32,14 @@ pub(crate) fn routes() -> Vec<(String, String)> {
                 .map(|(path, _)| (method.to_uppercase(), format!("/api/v1{path}"))),
         );
     }
+
     for (path, rest) in calls("route") {
         routes.insert((
             rest.split_once('(').unwrap().0.to_uppercase(),
             path.to_owned(),
         ));
     }
+
     // GET requests come first, and the freeze last.
     let mut routes = Vec::from_iter(routes);
     routes.sort_by_key(|(method, path)| (method != "GET", path.ends_with("/freeze")));
@@ -52,6 +55,7 @@ enum RequiredAccess {
 /// The required role and a valid body of each route.
 fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Value)> {
     use RequiredAccess::Public;
+
     let target = json!({"type": "release", "path": "/nowhere/x", "czxid": "1", "version": 0});
     let declaration = json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let execute = json!({"reason": "a test", "idempotency_key": "k", "confirm": "x"});
@@ -60,6 +64,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     let [viewer, operator, admin] =
         [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
     let viewer_get = |path: &'static str| (("GET", path), (viewer, Value::Null));
+
     BTreeMap::from([
         viewer_get("/api/v1/clusters"),
         viewer_get("/api/v1/clusters/{cluster}/locks"),
@@ -205,6 +210,7 @@ async fn request(
     let status = response.status().as_u16();
     let text = response.text().await.unwrap_or_default();
     let code = serde_json::from_str::<Value>(&text).ok();
+
     (
         status,
         code.and_then(|value| serde_json::from_value(value["code"].clone()).ok()),
@@ -218,12 +224,14 @@ async fn routes_enforce_roles() {
     let table = access_table();
     let routes = routes();
     assert!(routes.len() > 30, "the router was parsed: {routes:?}");
+
     let in_router: BTreeSet<_> = routes
         .iter()
         .map(|(method, path)| (method.as_str(), path.as_str()))
         .collect();
     let in_table: BTreeSet<_> = table.keys().copied().collect();
     assert_eq!(in_router, in_table, "the table lists all routes");
+
     let anonymous = console.with_headers(&[]);
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let callers = [
@@ -232,10 +240,12 @@ async fn routes_enforce_roles() {
         (RequiredAccess::Role(Role::Operator), &ann),
         (RequiredAccess::Role(Role::Admin), &bob),
     ];
+
     for ((method, path), (min_role, body)) in &table {
         if *path == "/api/v1/logout" {
             continue;
         }
+
         for (role, user) in callers {
             let (status, code) = request(user, method, path, body).await;
             let is_protected = matches!(
@@ -249,6 +259,7 @@ async fn routes_enforce_roles() {
                 "{method} {path} as {role:?}: {status} {code:?}"
             );
             assert!(status != 500, "{method} {path} as {role:?}");
+
             if *path == "/api/v1/freeze" && !is_protected {
                 let unfreeze = json!({"on": false, "reason": "a test"});
                 assert_eq!(bob.post("/freeze", &unfreeze).await.status, 200);
@@ -257,6 +268,7 @@ async fn routes_enforce_roles() {
         let (status, _) = request(&bob, "PATCH", path, &json!({})).await;
         assert_eq!(status, 405, "PATCH {path}");
     }
+
     // Anonymous callers cannot find out which URLs exist.
     let (status, code) = request(&anonymous, "GET", "/api/v1/no/such/address", &Value::Null).await;
     assert_eq!((status, code), (401, Some(RefusalCode::NotSignedIn)));
@@ -272,6 +284,7 @@ async fn get_requests_change_nothing() {
     let bob = console.sign_in("bob").await;
     let before = zookeeper::walk(&client, "/").await;
     let audit: Value = bob.get_json("/audit?limit=1000").await;
+
     // Exports of znodes are in the audit log.
     for (method, path) in routes()
         .into_iter()
@@ -290,6 +303,7 @@ async fn get_requests_change_nothing() {
             assert!(expected && status != 500, "{read_method} {path}: {status}");
         }
     }
+
     assert_eq!(zookeeper::walk(&client, "/").await, before);
     assert_eq!(bob.get_json::<Value>("/audit?limit=1000").await, audit);
     assert_eq!(bob.get_json::<Value>("/recipes").await["kept"], json!([]));
@@ -316,6 +330,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
         let reply = console.post("/clusters/test/plans", &action).await;
         assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
     }
+
     for action in [
         json!({"type": "evict", "session": "0x0000000000000001"}),
         json!({"type": "put", "queue": "/off/queue", "data": "eA=="}),
@@ -331,11 +346,13 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
             "{action}"
         );
     }
+
     for kind in ["requeue", "dead_letter", "delete"] {
         let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
         let reply = console.post("/clusters/test/bulk", &bulk).await;
         assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
     }
+
     for digest in digests {
         for kind in ["plans", "bulk"] {
             let execute =
@@ -346,6 +363,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
             assert_ne!(reply.status, 200, "{kind}: {}", reply.text);
         }
     }
+
     for ((method, path), (_, body)) in access_table() {
         // These don't change ZooKeeper.
         if method == "GET"
@@ -355,11 +373,13 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
         {
             continue;
         }
+
         let request = console.root_request(method, &example_url(path));
         let reply = console
             .send(request.headers(console.site_headers()).json(&body))
             .await;
         let refused = reply.status >= 400 && reply.status != 500;
+
         assert!(
             refused || path.contains("/try"),
             "{method} {path}: {}",
@@ -373,6 +393,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_items(&client, "/off/queue", "item", 3).await;
+
     let items = fixture.console.wait_for_items("/off/queue", 3).await;
     let action = dead_letter_action(&items[0]);
     let plan = fixture.console.plan(&action).await.unwrap();
@@ -386,6 +407,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
         plan.digest.clone(),
         bulk["digest"].as_str().unwrap().to_owned(),
     ];
+
     let before = write_counts(fixture.zookeeper.directory());
     assert!(!before.is_empty(), "the transaction log was read");
     let tree = zookeeper::walk(&client, "/").await;
@@ -394,6 +416,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let freeze = json!({"on": true, "reason": "a test"});
     assert_eq!(fixture.console.post("/freeze", &freeze).await.status, 200);
     assert_changes_are_refused(&fixture, &digests, RefusalCode::Frozen).await;
+
     let unfreeze = json!({"on": false, "reason": "a test"});
     assert_eq!(fixture.console.post("/freeze", &unfreeze).await.status, 200);
 

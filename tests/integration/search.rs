@@ -27,9 +27,11 @@ async fn znodes_are_found_by_name_and_data() {
     let client = fixture.client().await;
     zookeeper::put(&client, "/config/billing", b"{\"max_batch\": 500}").await;
     zookeeper::put(&client, "/config/max_batch-docs", b"").await;
+
     let long = [&[b'x'; 5_000][..], b"max_batch"].concat();
     zookeeper::put(&client, "/config/long", &long).await;
     console.wait_for_znode("/config/long").await;
+
     let search = async |query: &str| console.get_json::<SearchPage>(&search_url(query)).await;
 
     let found = search("MAX_BATCH").await;
@@ -39,6 +41,7 @@ async fn znodes_are_found_by_name_and_data() {
         (found.total, 1, &None)
     );
     assert_eq!(found.items[0].data.as_ref().unwrap().matched, "max_batch");
+
     for (query, expected) in [
         (r#"/"max_batch": \d+/"#, &["/config/billing"][..]),
         ("path:/config size:>4k newer:1h", &["/config/long"]),
@@ -53,6 +56,7 @@ async fn znodes_are_found_by_name_and_data() {
         .get_json::<SearchPage>(&format!("{}&limit=1", search_url("max_batch")))
         .await;
     assert_eq!(paths(&first), ["/config/billing"]);
+
     let next = first.next.unwrap();
     client.delete(next.as_str(), None).await.unwrap();
     console
@@ -60,11 +64,13 @@ async fn znodes_are_found_by_name_and_data() {
             page.items.is_empty()
         })
         .await;
+
     let after = format!(
         "{}&after={}",
         search_url("max_batch"),
         encode_query(next.as_str())
     );
+
     assert_eq!(
         paths(&console.get_json(&after).await),
         ["/config/max_batch-docs"]
@@ -78,11 +84,13 @@ async fn search_reveals_no_hidden_or_masked_znode() {
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
         zookeeper::put(&client, path, b"canary").await;
     }
+
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     ann.wait_for_json(&search_url("canary"), |found: &SearchPage| {
         found.items.len() == 3
     })
     .await;
+
     for query in ["canary", "data:/^c/", "name:a size:6 data:/./"] {
         assert_eq!(
             paths(&vic.get_json(&search_url(query)).await),
@@ -90,12 +98,14 @@ async fn search_reveals_no_hidden_or_masked_znode() {
             "{query}"
         );
     }
+
     let names: SearchPage = vic.get_json(&search_url("name:a size:6")).await;
     assert_eq!(
         paths(&names),
         ["/masked/a", "/open/a"],
         "its name is visible"
     );
+
     let total = async |user: &ApiClient| user.get_json::<SearchPage>(&search_url("x")).await.total;
     assert_eq!(total(&vic).await + 2, total(&ann).await);
     let after = format!("{}&after=/hidden/a", search_url("canary"));
@@ -120,6 +130,7 @@ async fn search_all_data(user: &ApiClient) -> SearchPage {
         all.truncated += page.truncated;
         all.read += page.read;
         all.next = page.next;
+
         if all.next.is_none() {
             return all;
         }
@@ -134,15 +145,18 @@ async fn large_data_is_searched_on_request() {
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
         zookeeper::put(&client, path, &[&filler[..], b"canary"].concat()).await;
     }
+
     zookeeper::put(&client, "/open/b", &filler).await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     ann.wait_for_json(&search_url("canary"), |found: &SearchPage| {
         (found.truncated, found.items.len()) == (4, 0)
     })
     .await;
+
     let found = search_all_data(&ann).await;
     assert_eq!(paths(&found), ["/hidden/a", "/masked/a", "/open/a"]);
     assert_eq!((found.truncated, found.read), (0, 4));
+
     let found = search_all_data(&vic).await;
     assert_eq!(paths(&found), ["/open/a"]);
     assert_eq!((found.truncated, found.read), (0, 2));
@@ -167,6 +181,7 @@ async fn search_is_limited() {
             "{query}: {}",
             problem.detail
         );
+
         assert!(
             problem.detail.contains(reason),
             "{query}: {}",
@@ -182,16 +197,19 @@ async fn search_is_limited() {
         found.items.len() == 1
     })
     .await;
+
     let page: SearchPage = vic.get_json(&slow).await;
     assert!(
         page.next.is_some() && page.searched < page.total,
         "it ends after 250 ms: {page:?}"
     );
+
     let replies = join_all((0..6).map(|_| vic.get(&slow))).await;
     let served = replies.iter().filter(|reply| reply.status == 200).count();
     let is_busy = |reply: &&Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
     assert_eq!(served + replies.iter().filter(is_busy).count(), 6);
     assert!((1..6).contains(&served), "{served} of 6 parallel searches");
+
     assert_eq!(
         vic.get(&slow).await.status,
         200,

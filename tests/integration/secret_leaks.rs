@@ -16,9 +16,11 @@ async fn secrets_never_leak_even_after_panic() {
     let mut fixture = start_with_users(&token_config(token)).await;
     let client = fixture.client().await;
     create_items(&client, "/canaries/queue", "item", 4).await;
+
     let mut replies = Vec::new();
     let mut cookies = Vec::new();
     let console = &fixture.console;
+
     // Users type secrets into the wrong field.
     replies.push(
         console
@@ -34,6 +36,7 @@ async fn secrets_never_leak_even_after_panic() {
             .unwrap_err()
             .text,
     );
+
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     cookies.push(
         session_cookie(&reply)
@@ -44,10 +47,12 @@ async fn secrets_never_leak_even_after_panic() {
             .to_owned(),
     );
     replies.push(reply.text);
+
     let ci = console.with_headers(&[("authorization", &format!("Bearer {token}"))]);
     replies.push(ci.get("/session").await.text);
     let wrong = console.with_headers(&[("authorization", "Bearer wrong-canary-token")]);
     replies.push(wrong.get("/session").await.text);
+
     let (name, _) = bob.cookie().split_once('=').unwrap();
     let stale = console.with_cookie(&format!("{name}=stale-canary-cookie"));
     replies.push(stale.get("/session").await.text);
@@ -59,6 +64,7 @@ async fn secrets_never_leak_even_after_panic() {
         .await
         .text,
     );
+
     let items = bob.wait_for_items("/canaries/queue", 4).await;
     for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
         let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap();
@@ -67,15 +73,18 @@ async fn secrets_never_leak_even_after_panic() {
         assert_eq!(reply.status, 500, "{point}: {}", reply.text);
         replies.push(reply.text);
     }
+
     let log = console.log();
     assert_eq!(
         log.matches("an execution failed unexpectedly").count(),
         3,
         "{log}"
     );
+
     let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap();
     let done = bob.post_confirmation(&plan, "p-9").await;
     assert_eq!(done.status, 200, "actions still work: {}", done.text);
+
     for url in [
         "/clusters",
         "/audit?limit=1000",
@@ -85,6 +94,7 @@ async fn secrets_never_leak_even_after_panic() {
     ] {
         replies.push(bob.get(url).await.text);
     }
+
     replies.push(bob.metrics().await);
     let phc = fixture.console.read_config();
     let phc = phc
@@ -102,6 +112,7 @@ async fn secrets_never_leak_even_after_panic() {
         phc.trim_end_matches('\'').to_owned(),
     ];
     secrets.extend(cookies);
+
     // A stored hash would allow an offline search for the token.
     secrets.push(hex_sha256(token));
     let process = format!("/proc/{}", fixture.console.pid());
@@ -116,6 +127,7 @@ async fn secrets_never_leak_even_after_panic() {
             read(format!("{process}/cmdline")),
         ),
     ];
+
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     for entry in std::fs::read_dir(fixture.console.data_dir())
         .unwrap()
@@ -126,18 +138,21 @@ async fn secrets_never_leak_even_after_panic() {
         assert_eq!(mode & 0o077, 0, "only the owner can read {name}");
         outputs.push((name, read(entry.path().display().to_string())));
     }
+
     assert!(
         outputs
             .iter()
             .any(|(name, text)| name == "audit.db" && !text.is_empty()),
         "the audit log was searched"
     );
+
     outputs.extend(
         replies
             .into_iter()
             .enumerate()
             .map(|(number, text)| (format!("answer {number}"), text)),
     );
+
     for (source, text) in &outputs {
         for secret in &secrets {
             assert!(
@@ -146,6 +161,7 @@ async fn secrets_never_leak_even_after_panic() {
             );
         }
     }
+
     // No core dumps.
     let limits = read(format!("{process}/limits"));
     let core = limits
@@ -189,6 +205,7 @@ async fn restart_keeps_sign_in_throttle() {
         );
         tokio::time::sleep(Duration::from_secs(pause)).await;
     }
+
     assert_eq!(
         console
             .try_sign_in("ann", PASSWORD)
@@ -197,6 +214,7 @@ async fn restart_keeps_sign_in_throttle() {
             .status,
         429
     );
+
     let file = console.data_dir().join("throttle.json");
     eventually("the throttle is saved", TIMEOUT, async || {
         let saved = std::fs::read_to_string(&file).unwrap_or_default();
@@ -207,6 +225,7 @@ async fn restart_keeps_sign_in_throttle() {
         }
     })
     .await;
+
     console.restart().await;
     assert_eq!(
         console

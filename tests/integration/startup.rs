@@ -19,6 +19,7 @@ async fn invalid_config_exits_with_code_2() {
         let (code, output) = run_with_config(command, "lissten = '127.0.0.1:9180'").await;
         assert!(code == Some(2) && output.contains("lissten"), "{output}");
     }
+
     for (arguments, expected) in [
         (
             vec!["serve", "--zookeeper", "127.0.0.1:notaport"],
@@ -49,6 +50,7 @@ async fn invalid_config_exits_with_code_2() {
         assert_eq!(code, Some(2), "{arguments:?}: {output}");
         assert!(output.contains(expected), "{arguments:?}: {output}");
     }
+
     assert_eq!(
         run_command(&["check-config", "--zookeeper", "prod=10.0.0.1:2181"])
             .await
@@ -99,6 +101,7 @@ async fn second_console_on_data_folder_is_refused() {
         output.contains("another console is running") && output.contains(folder),
         "{output}"
     );
+
     let (code, output) = run_command(&["audit", "verify", "--data-dir", folder]).await;
     assert_eq!(code, Some(0), "verifying needs no lock: {output}");
     console.kill();
@@ -113,11 +116,13 @@ async fn freeze_applies_on_full_disk() {
         .post("/freeze", &json!({"on": true, "reason": "an incident"}))
         .await;
     assert_eq!(reply.status, 200, "{}", reply.text);
+
     let frozen = console
         .get_json::<UserBody>("/session")
         .await
         .frozen
         .unwrap();
+
     assert!(
         frozen.contains("an incident") && frozen.contains("not saved"),
         "{frozen}"
@@ -141,6 +146,7 @@ async fn unreachable_zookeeper_is_shown_and_retried() {
         }
     })
     .await;
+
     // The console tries again each second or two.
     tokio::time::sleep(Duration::from_secs(4)).await;
     let log = console.log();
@@ -149,6 +155,7 @@ async fn unreachable_zookeeper_is_shown_and_retried() {
         warnings.len() == 1 && warnings[0].contains(&port.to_string()),
         "{log}"
     );
+
     let options = Options {
         port: Some(port),
         ..options()
@@ -175,6 +182,7 @@ async fn clusters_are_mirrored_independently() {
     let dead = "dead=127.0.0.1:1".to_owned();
     let console = Console::start_with(&[&alive, &dead], &[]).await;
     console.wait_until_live(TIMEOUT).await;
+
     let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
     let statuses: Vec<_> = clusters
         .iter()
@@ -189,6 +197,7 @@ async fn clusters_are_mirrored_independently() {
     );
     assert!(clusters[0].stale_ms.is_some_and(|age| age < 5_000));
     assert_eq!(clusters[1].stale_ms, None);
+
     let ready = HTTP.get(console.url("/readyz")).send().await.unwrap();
     assert_eq!(
         ready.status(),

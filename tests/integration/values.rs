@@ -20,6 +20,7 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
     let long = vec![b'x'; 10_000];
     zookeeper::put(&client, "/config", b"zero").await;
     console.wait_for_version("/config", 0).await;
+
     for data in [b"one".as_slice(), &long, b"three"] {
         let version = client
             .set_data("/config", data, None)
@@ -28,6 +29,7 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
             .version;
         console.wait_for_version("/config", version).await;
     }
+
     let values = earlier_values(console, "/config").await;
     let expected = [(2, false, 4_096), (1, true, 3), (0, true, 4)];
     let shown = values
@@ -46,6 +48,7 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
         }
     })
     .await;
+
     zookeeper::put(&client, "/config", b"new").await;
     console.wait_for_version("/config", 0).await;
     assert_eq!(earlier_values(console, "/config").await, []);
@@ -54,11 +57,13 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
 #[tokio::test]
 async fn event_identifies_its_change_among_the_values() {
     const CHANGES: i32 = 300;
+
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     zookeeper::put(&client, "/busy", b"0").await;
     console.wait_for_version("/busy", 0).await;
+
     for version in 1..=CHANGES {
         client
             .set_data("/busy", version.to_string().as_bytes(), None)
@@ -69,6 +74,7 @@ async fn event_identifies_its_change_among_the_values() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
+
     console.wait_for_version("/busy", CHANGES).await;
     let current = console.node("/busy").await.unwrap().stat;
     let earlier = earlier_values(console, "/busy").await;
@@ -78,6 +84,7 @@ async fn event_identifies_its_change_among_the_values() {
         .map(|value| (value.mzxid, value.version));
     let versions: Vec<_> = earlier.chain([(current.mzxid, current.version)]).collect();
     assert!(versions.len() > 3, "{versions:?}");
+
     let page: JournalPage = console
         .get_json("/clusters/test/events?path=/busy&limit=1000")
         .await;
@@ -87,6 +94,7 @@ async fn event_identifies_its_change_among_the_values() {
         .filter(|event| event.kind == EventKind::DataChanged);
     let changes: Vec<_> = changes.zip(1..).collect();
     assert_eq!(changes.len(), CHANGES as usize);
+
     for (event, version) in changes {
         let previous = event.previous_zxid.unwrap();
         let after = versions
@@ -94,6 +102,7 @@ async fn event_identifies_its_change_among_the_values() {
             .position(|(mzxid, _)| *mzxid > previous)
             .unwrap();
         let change = (versions[after - 1].1, versions[after].1);
+
         assert!(
             change.0 < version && version <= change.1,
             "the change to {version} is not in {change:?}"

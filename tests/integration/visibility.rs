@@ -35,6 +35,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let client = fixture.client().await;
+
     for (name, path) in [
         ("canary-1", "/hidden/lock"),
         ("canary-2", "/masked/lock"),
@@ -44,12 +45,14 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             .create_client(name, "Lock", path, json!({"identifier": name}))
             .await;
         kazoo.hold(name).await;
+
         let waiter = format!("{name}-waiter");
         kazoo
             .create_client(&waiter, "Lock", path, json!({"identifier": waiter}))
             .await;
         kazoo.start_acquiring(&waiter).await;
     }
+
     for (name, path) in [
         ("canary-1", "/hidden/queue"),
         ("canary-2", "/masked/queue"),
@@ -59,6 +62,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         kazoo.create(name, &queue, "Queue", path, json!({})).await;
         kazoo.put(&queue, name).await;
     }
+
     zookeeper::put(&client, "/masked/data", b"canary data").await;
     let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
     eventually("everything is mirrored", TIMEOUT, async || {
@@ -68,6 +72,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         let found = ["/hidden/lock", "/masked/lock"]
             .iter()
             .all(|path| findings.contains(path));
+
         let blocked = locks["items"]
             .as_array()
             .unwrap()
@@ -106,6 +111,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/audit",
         "/recipes",
     ];
+
     let mut leaks_to_admin = 0;
     for url in urls {
         let reply = vic.get(url).await;
@@ -113,10 +119,12 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         assert_eq!(find_leak(&reply.text), None, "{url}: {}", reply.text);
         leaks_to_admin += usize::from(find_leak(&bob.get(url).await.text).is_some());
     }
+
     assert!(
         leaks_to_admin >= 8,
         "administrators see it: {leaks_to_admin}"
     );
+
     // The session is visible, but not its hidden znodes.
     let session = kazoo
         .report()
@@ -134,6 +142,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         response.text
     );
     assert!(find_leak(&bob.get(&url).await.text).is_some());
+
     for url in [
         "/clusters/test/node?path=/hidden",
         "/clusters/test/node?path=/hidden/lock",
@@ -150,32 +159,38 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             vic.get(&url.replace("hidden", "nowhere")).await,
         );
         assert_eq!(hidden.status, 404, "{url}");
+
         assert_eq!(
             hidden.text.replace("hidden", "nowhere"),
             nowhere.text,
             "{url}"
         );
     }
+
     let count =
         async |user: &ApiClient, url: &str| user.get_json::<Value>(url).await["total"].clone();
     assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
     assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
+
     // Masked data cannot be searched.
     let search = "/clusters/test/locks?q=canary";
     assert_eq!(
         (count(&bob, search).await, count(&vic, search).await),
         (json!(2), json!(0))
     );
+
     let children = "/clusters/test/children?path=/";
     let all = count(&bob, children).await.as_u64().unwrap();
     let visible_count = count(&vic, children).await.as_u64().unwrap();
     assert_eq!(all, visible_count + 1);
+
     let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
     assert_eq!(
         (&masked["readable"], &masked["data"]),
         (&json!(false), &json!("")),
         "it is marked as unreadable"
     );
+
     for url in ["node/data", "node/values"] {
         let reply = vic
             .get(&format!("/clusters/test/{url}?path=/masked/data"))
@@ -238,6 +253,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             limit: 1_000,
         },
     ];
+
     let mut viewer = vic.stream(Codec::Json).await;
     let mut admin = bob.stream(Codec::Json).await;
     let mut leaks_to_admin = 0;
@@ -251,10 +267,12 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         assert_eq!(find_leak(&shown), None, "{view:?}: {shown}");
         leaks_to_admin += usize::from(find_leak(&text(&admin, admin_id)).is_some());
     }
+
     assert!(
         leaks_to_admin >= 8,
         "administrators see it: {leaks_to_admin}"
     );
+
     // The order of sessions does not reveal hidden waits either.
     let waiter = kazoo
         .report()
@@ -263,6 +281,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         .unwrap()
         .session
         .clone();
+
     let viewer_id = viewer
         .load(View::Sessions {
             query: String::new(),
@@ -272,6 +291,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let Some(Content::Sessions(list)) = viewer.content(viewer_id) else {
         panic!("{:?}", viewer.content(viewer_id))
     };
+
     let hidden = list
         .rows
         .iter()
@@ -283,6 +303,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "{:?}",
         list.rows
     );
+
     // On the stream, too, hidden paths look like missing ones.
     let views_of = |path: ZnodePath| {
         [
@@ -296,6 +317,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             View::Node { path },
         ]
     };
+
     for known in ["/hidden", "/hidden/lock", "/hidden/queue"] {
         for (view, other) in views_of(path(known))
             .into_iter()
@@ -306,6 +328,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             assert_eq!(viewer.content(hidden), viewer.content(nowhere), "{view:?}");
         }
     }
+
     let query = "canary".to_owned();
     let search = View::Locks {
         query,
@@ -326,6 +349,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             serde_json::to_string(content).unwrap().contains("later")
         })
         .await;
+
     let events = vic.get("/clusters/test/events").await;
     assert!(
         events.text.contains("/open/later") && find_leak(&events.text).is_none(),
@@ -340,6 +364,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         403,
         "operators see the lock"
     );
+
     assert_eq!(
         vic.post("/clusters/test/plans", &target)
             .await
@@ -359,20 +384,24 @@ async fn plan_hides_masked_data() {
             .create_client(name, "Lock", "/masked/lock", json!({"identifier": name}))
             .await;
     }
+
     kazoo.hold("canary-1").await;
     kazoo.start_acquiring("canary-2").await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+
     let lock = bob
         .wait_for_lock("/masked/lock", |lock| {
             lock.held_by == 1 && lock.blocked == 1
         })
         .await;
+
     let release = release_action(&lock.holders[0]);
     let text = async |user: &ApiClient| {
         let reply = user.post("/clusters/test/plans", &release).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply.text
     };
+
     let operator_plan = text(&ann).await;
     let admin_plan = text(&bob).await;
     assert!(
@@ -380,9 +409,11 @@ async fn plan_hides_masked_data() {
         "administrators see the data: {admin_plan}"
     );
     assert_eq!(find_leak(&operator_plan), None, "{operator_plan}");
+
     // The plan is the same, and she may execute it.
     let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
     assert_eq!(digest(&operator_plan), digest(&admin_plan));
+
     let plan: Plan = serde_json::from_str(&operator_plan).unwrap();
     let reply = ann.post_confirmation(&plan, "masked").await;
     assert_eq!(reply.status, 200, "{}", reply.text);
@@ -399,30 +430,36 @@ async fn refusals_do_not_name_hidden_znodes() {
                  [[policy]]\npath = '/open/lock/*canary*'\ndeny = { operator = ['view'] }\n";
     let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
+
     // Two locks of Curator, held by the same session.
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, lock, b"").await;
         let prefix = format!("{lock}/_c_129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5-lock-");
         create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
     }
+
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
     let holder = bob.wait_for_holder("/open/lock").await;
     let release = release_action(&holder);
     let plan = ann.plan(&release).await.unwrap();
+
     // Curator takes this child for the holder, so nothing is released while it exists.
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
     }
+
     let refused = eventually("the new children are mirrored", TIMEOUT, async || {
         bob.plan(&release)
             .await
             .map_or_else(Ok, |plan| Err(plan.digest))
     })
     .await;
+
     assert!(
         refused.detail.contains("-canary"),
         "administrators see the name: {refused:?}"
     );
+
     let executed = ann.post_confirmation(&plan, "refused").await;
     assert_eq!(
         (executed.problem().code, find_leak(&executed.text)),
@@ -430,6 +467,7 @@ async fn refusals_do_not_name_hidden_znodes() {
         "{}",
         executed.text
     );
+
     // This refusal quotes the path of the first lock.
     let evict = Action::Evict(SessionTarget {
         session: holder.session.unwrap(),
@@ -453,6 +491,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
                  [[recipe]]\nname = 'teams'\npath = '/hidden/*'\nkind = 'group'\nmembers = '.*'\n";
     let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
+
     for (path, data) in [
         ("/hidden/team/member", "canary"),
         ("/masked/team/member", "canary"),
@@ -460,16 +499,19 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     ] {
         zookeeper::put(&client, path, data.as_bytes()).await;
     }
+
     create_items(&client, "/open/queue", "item", 4).await;
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
     let recipe = json!({
         "name": "team", "path": "/*/team", "kind": "group", "members": ".*", "persistent": true,
     });
+
     let attempt = async |user: &ApiClient| {
         let reply = user.post("/clusters/test/recipes/try", &recipe).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply
     };
+
     eventually("everything is mirrored", TIMEOUT, async || {
         let trial = attempt(&bob).await;
         let queue = bob.get("/clusters/test/queues/at?path=/open/queue").await;
@@ -482,6 +524,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
         }
     })
     .await;
+
     let trial = attempt(&ann).await;
     assert_eq!(find_leak(&trial.text), None, "{}", trial.text);
     assert_eq!(trial.json::<Value>()["paths"], 2, "{}", trial.text);
@@ -496,10 +539,12 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
             .text
             .replace(path, "")
     };
+
     assert_eq!(
         get_permissions(&vic, "/hidden").await,
         get_permissions(&vic, "/nowhere").await
     );
+
     let permissions = get_permissions(&ann, "/hidden").await;
     assert!(!permissions.contains("the rule for"), "{permissions}");
 
@@ -527,19 +572,23 @@ async fn dead_letters_are_protected_like_their_queue() {
     let client = fixture.client().await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     let mut letters = Vec::new();
+
     for queue in ["/jobs/masked", "/jobs/hidden"] {
         create_items(&client, queue, "canary", 2).await;
         ann.execute_action(&dead_letter_action(&ann.wait_for_items(queue, 2).await[0]))
             .await;
         letters.extend(ann.wait_for_items(&format!("{queue}-dead-letter"), 1).await);
     }
+
     let [masked, hidden] = letters.as_slice() else {
         panic!("{letters:?}")
     };
+
     assert!(
         String::from_utf8_lossy(&masked.preview.0).contains("canary"),
         "operators see the data"
     );
+
     for url in [
         "/clusters/test/queues",
         "/clusters/test/queues/items?path=/jobs/masked-dead-letter",
@@ -557,6 +606,7 @@ async fn dead_letters_are_protected_like_their_queue() {
             reply.text
         );
     }
+
     assert_eq!(
         vic.get(&format!("/clusters/test/node?path={}", hidden.path))
             .await
@@ -599,6 +649,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     ] {
         create_items(&client, queue, "item", 3).await;
     }
+
     let [ann, bob, eve] = console.sign_in_each(["ann", "bob", "eve"]).await;
     let other = bob.wait_for_items("/hidden/other", 3).await;
     bob.wait_for_items("/hidden/queue", 3).await;
@@ -606,6 +657,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
 
     let hidden = requeue_all(&bob, "/hidden/queue").await;
     let part = requeue_all(&bob, "/part/queue").await;
+
     let bulks = async |user: &ApiClient| {
         let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
         bulks
@@ -613,15 +665,18 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
             .map(|bulk| bulk.subject.to_string())
             .collect::<Vec<_>>()
     };
+
     assert_eq!(bulks(&ann).await, ["/part/queue"]);
     assert_eq!(bulks(&bob).await.len(), 2);
     let url = format!("/clusters/{CLUSTER}/bulk/{hidden}");
     assert_eq!(ann.get(&url).await.problem().code, RefusalCode::UnknownPlan);
+
     let stop = ann.post(&format!("{url}/stop"), &json!({})).await;
     assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
     let url = format!("/clusters/{CLUSTER}/bulk/{part}");
     let results = async |user: &ApiClient| user.get_json::<Value>(&url).await["results"].clone();
     assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
+
     let visible = results(&ann).await;
     assert!(
         visible.as_array().unwrap().len() == 2 && !visible.to_string().contains("0000000002"),
@@ -639,6 +694,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         1
     );
     assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
+
     let decision = json!({"digest": plan.digest, "reason": "seen"});
     for verb in ["approve", "reject"] {
         let reply = eve
@@ -658,6 +714,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     console
         .add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n")
         .await;
+
     let letter = bob
         .wait_for_items("/aside", 1)
         .await
@@ -681,6 +738,7 @@ async fn own_actions_are_redacted_by_later_rules() {
     for queue in ["/open/queue", "/open/masked"] {
         create_items(&client, queue, "canary", 2).await;
     }
+
     let ann = console.sign_in("ann").await;
     let mut ids = Vec::new();
     for queue in ["/open/queue", "/open/masked"] {
@@ -692,6 +750,7 @@ async fn own_actions_are_redacted_by_later_rules() {
                 .audit_id,
         );
     }
+
     let read = async |id: &str| ann.get_json::<AuditAction>(&format!("/audit/{id}")).await;
     for id in &ids {
         let snapshot = &read(id).await.snapshots[0];
@@ -700,9 +759,11 @@ async fn own_actions_are_redacted_by_later_rules() {
             "{snapshot:?}"
         );
     }
+
     let rules = "[[policy]]\npath = '/open/queue/**'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/open/masked/**'\nunless = 'admin'\n";
     console.add_rules(rules).await;
+
     let hidden = read(&ids[0]).await;
     let masked = read(&ids[1]).await;
     assert_eq!(hidden.snapshots, [], "the znode is hidden now");
@@ -710,10 +771,12 @@ async fn own_actions_are_redacted_by_later_rules() {
         masked.snapshots[0].masked && masked.snapshots[0].data.0.is_empty(),
         "{masked:?}"
     );
+
     let lines = ann.get_json::<Value>("/audit?limit=100").await["items"].clone();
     for line in hidden.lines.iter().chain(&masked.lines) {
         assert_eq!(line.plan, None, "plans contain the names of contenders");
     }
+
     assert!(
         lines
             .as_array()
@@ -728,6 +791,7 @@ async fn own_actions_are_redacted_by_later_rules() {
 async fn only_admins_see_password_hashes_in_acls() {
     let fixture = start_with_users("").await;
     let client = fixture.client().await;
+
     // The hash allows an offline search for the password.
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
     let acls = [
@@ -742,6 +806,7 @@ async fn only_admins_see_password_hashes_in_acls() {
         )
         .await
         .unwrap();
+
     let url = format!("/clusters/{CLUSTER}/node?path=/acl");
     for (name, sees_hash) in [("vic", false), ("ann", false), ("bob", true)] {
         let user = fixture.console.sign_in(name).await;

@@ -72,12 +72,14 @@ async fn second_editor_never_overwrites_the_first() {
     let fixture = Fixture::start_with_users("", rules, "").await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/app/config", b"old").await;
+
     let [admin, operator] = fixture.console.sign_in_each(["bob", "ann"]).await;
     let target = admin.wait_for_target("/app/config").await;
     let first = admin.plan(&set_data(&target, b"first")).await.unwrap();
     let second = operator.plan(&set_data(&target, b"second")).await.unwrap();
     let executed = admin.execute_plan(&first, "first").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
+
     let refused = operator.post_confirmation(&second, "second").await;
     let code = match refused.status {
         200 => refused.json::<ExecutionResult>().refusal.unwrap().code,
@@ -104,6 +106,7 @@ async fn lost_update_is_not_reported_as_success() {
     let console = &fixture.console;
     let client = fixture.client().await;
     zookeeper::put(&client, "/app/config", b"old").await;
+
     let target = console.wait_for_target("/app/config").await;
     let plan = console.plan(&set_data(&target, b"ours")).await.unwrap();
     let executed = execute_with_concurrent_change(
@@ -125,6 +128,7 @@ async fn large_data_is_replaced_and_restored() {
     let console = &fixture.console;
     let client = fixture.client().await;
     zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
+
     let target = console.wait_for_target("/app/blob").await;
     let same = console
         .plan(&set_data(&target, &vec![1; 900_000]))
@@ -141,6 +145,7 @@ async fn large_data_is_replaced_and_restored() {
         RefusalCode::SameData,
         "the mirror has only the beginning"
     );
+
     let data = vec![2; SetData::MAX_DATA];
     let (_, executed) = console.execute_action(&set_data(&target, &data)).await;
     assert_eq!(client.get_data("/app/blob").await.unwrap().0, data);
@@ -148,6 +153,7 @@ async fn large_data_is_replaced_and_restored() {
         console.get("/audit?limit=10").await.text.len() < 50_000,
         "the log shows only the first bytes"
     );
+
     console.execute_action(&restore(&executed)).await;
     assert_eq!(
         client.get_data("/app/blob").await.unwrap().0,
@@ -166,12 +172,14 @@ async fn znode_is_created_with_parents_and_their_acl() {
     let console = &fixture.console;
     let client = fixture.client().await;
     client.mkdir("/app/a", &PERSISTENT).await.unwrap();
+
     let acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
     ];
     client.set_acl("/app/a", &acl, None).await.unwrap();
     console.wait_for_znode("/app/a").await;
+
     for path in ["/app/a/b", "/app/a/missing/parent/c"] {
         let (_, executed) = console
             .execute_action(&create(path, CreateMode::Persistent))
@@ -180,14 +188,17 @@ async fn znode_is_created_with_parents_and_their_acl() {
         assert_eq!(client.get_data(path).await.unwrap().0, b"new");
         assert_eq!(client.get_acl(path).await.unwrap().0, acl);
     }
+
     assert_eq!(
         refusal_code(console, &create("/app/a/b", CreateMode::Persistent)).await,
         RefusalCode::Exists
     );
+
     let (_, executed) = console
         .execute_action(&create("/app/job-", CreateMode::Sequential))
         .await;
     assert_eq!(executed.created.unwrap().as_str(), "/app/job-0000000001");
+
     for (path, mode) in [
         ("/app/container", CreateMode::Container),
         ("/app/ttl", CreateMode::Ttl(3_600_000)),
@@ -205,16 +216,19 @@ async fn subtree_is_deleted_only_as_reviewed() {
     for path in ["/app/tree/a/1", "/app/tree/a/2", "/app/tree/b"] {
         zookeeper::put(&client, path, path.as_bytes()).await;
     }
+
     client
         .create("/app/tree/session", b"", &EPHEMERAL)
         .await
         .unwrap();
+
     let before = read_tree(&client, "/app/tree").await;
     let target = wait_for_tree(console, "/app/tree", before.len()).await;
     assert_eq!(
         refusal_code(console, &Action::Delete(target.clone())).await,
         RefusalCode::NotEmpty
     );
+
     let ttl = console
         .plan(&create("/app/ttl", CreateMode::Ttl(1_000)))
         .await
@@ -237,6 +251,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
         .await
         .unwrap_err();
     assert_eq!(unconfirmed.code, RefusalCode::NotConfirmed);
+
     let executed = execute_with_concurrent_change(
         console,
         &plan,
@@ -244,6 +259,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
     )
     .await;
     assert_eq!(executed.refusal.unwrap().code, RefusalCode::NotEmpty);
+
     client.delete("/app/tree/b/new", None).await.unwrap();
     assert_eq!(
         read_tree(&client, "/app/tree").await,
@@ -254,6 +270,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
     wait_for_tree(console, "/app/tree", before.len()).await;
     let (_, executed) = console.execute_action(&delete).await;
     assert!(read_tree(&client, "/app/tree").await.is_empty());
+
     console.execute_action(&restore(&executed)).await;
     let mut persistent = before;
     persistent.remove("/app/tree/session");
@@ -270,6 +287,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
             .mkdir(&format!("/app/large/{directory}"), &PERSISTENT)
             .await
             .unwrap();
+
         let mut writer = client.new_multi_writer();
         for number in 0..100 {
             writer
@@ -280,8 +298,10 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
                 )
                 .unwrap();
         }
+
         writer.commit().await.unwrap();
     }
+
     let before = read_tree(&client, "/app/large").await;
     let tree = eventually("the whole subtree is mirrored", TIMEOUT, async || {
         let target = wait_for_tree(console, "/app/large", before.len()).await;
@@ -293,9 +313,11 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
         }
     })
     .await;
+
     assert_eq!(tree.batches, 3);
     // A client writes into the subtree after the plan.
     zookeeper::put(&client, "/app/large/7/new", b"").await;
+
     let ended = console.run_bulk(&tree, BULK_TIMEOUT).await;
     assert_eq!(
         (ended.state, ended.changed, ended.failed),
@@ -303,6 +325,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
         "{:?}",
         ended.because
     );
+
     let left: Vec<_> = read_tree(&client, "/app/large").await.into_keys().collect();
     assert_eq!(
         left,
@@ -324,15 +347,18 @@ async fn policy_decides_who_changes_znodes() {
     let fixture = Fixture::start_with_users("", rules, "").await;
     let client = fixture.client().await;
     let open = ["/open/config", "/open/secret", "/open/tree/hidden"];
+
     for path in open
         .into_iter()
         .chain(["/closed/config", "/kafka/brokers/ids", "/brokers/ids"])
     {
         zookeeper::put(&client, path, b"old").await;
     }
+
     for path in ["/kafka/brokers/ids/1", "/brokers/ids/1"] {
         client.create(path, b"{}", &EPHEMERAL).await.unwrap();
     }
+
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
     let code = async |user: &ApiClient, action: &Action| {
         user.plan(action).await.err().map(|problem| problem.code)
@@ -342,6 +368,7 @@ async fn policy_decides_who_changes_znodes() {
         bob.wait_for_target("/open/config").await,
         bob.wait_for_target("/open/secret").await,
     );
+
     let closed = bob.wait_for_target("/closed/config").await;
     assert_eq!(code(&ann, &set_data(&open, b"new")).await, None);
     assert_eq!(
@@ -359,16 +386,19 @@ async fn policy_decides_who_changes_znodes() {
         forbidden
     );
     assert_eq!(code(&bob, &set_data(&closed, b"new")).await, None);
+
     let tree = json!({"action": {"type": "delete"}, "select": {"tree": closed}});
     assert_eq!(
         ann.plan_bulk(&tree).await.unwrap_err().code,
         RefusalCode::Forbidden
     );
+
     let set_acls = |target: &Target| {
         let acl = json!([{"scheme": "world", "id": "anyone", "permissions": 31}]);
         let action = json!({"type": "set_acl", "acl_version": 0, "acl": acl});
         json!({"action": action, "select": {"tree": target}})
     };
+
     assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().count, 1);
     bob.wait_for_target("/open/tree/hidden").await;
     let hidden = ann

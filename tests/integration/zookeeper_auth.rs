@@ -28,6 +28,7 @@ fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &P
             "[cluster.{table}]\nscheme = '{scheme}'\nuser = '{user}'\npassword_file = '{file}'\n"
         )
     };
+
     format!(
         "[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{}{}",
         identity("auth", "mirror", mirror_password),
@@ -69,6 +70,7 @@ async fn mirror_reads_and_actor_acts() {
     let mirror_id = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let actor_id = auth_id(&connect, "actor", ACTOR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
+
     // Only the application and the console's two users have access.
     let acl_with = |actor_permissions: Permission| {
         vec![
@@ -77,14 +79,17 @@ async fn mirror_reads_and_actor_acts() {
             Acl::new(actor_permissions, actor_id.clone()),
         ]
     };
+
     let directory =
         acl_with(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
     let directory = CreateMode::Persistent.with_acls(Acls::new(&directory));
+
     // Without ADMIN, ZooKeeper does not return the whole ACL, and the item could not be moved.
     let member_acl = acl_with(Permission::READ | Permission::ADMIN);
     for path in ["/app", "/app/lock", "/app/queue"] {
         app.create(path, b"", &directory).await.unwrap();
     }
+
     let mut names = Vec::new();
     for number in 0..2 {
         let prefix =
@@ -93,10 +98,12 @@ async fn mirror_reads_and_actor_acts() {
         let (_, sequence) = app.create(&prefix, b"", &mode).await.unwrap();
         names.push(format!("{prefix}{sequence}"));
     }
+
     let item = CreateMode::PersistentSequential.with_acls(Acls::new(&member_acl));
     app.create("/app/queue/entry-100-", b"item", &item)
         .await
         .unwrap();
+
     let folder = tempfile::tempdir().unwrap();
     let console = Console::start_configured(&cluster_config(
         &connect,
@@ -110,13 +117,16 @@ async fn mirror_reads_and_actor_acts() {
     let mirror = connect_as(&connect, "mirror", MIRROR_PASSWORD).await;
     assert!(mirror.delete(&names[0], None).await.is_err());
     assert!(mirror.set_data("/app/lock", b"", None).await.is_err());
+
     let holder = console.wait_for_holder("/app/lock").await;
     assert_eq!(holder.path.as_str(), names[0]);
     console.execute_action(&release_action(&holder)).await;
+
     let left = app.list_children("/app/lock").await.unwrap();
     assert_eq!(left.len(), 1, "{left:?}");
     let item = console.wait_for_items("/app/queue", 1).await.remove(0);
     console.execute_action(&requeue_action(&item)).await;
+
     let moved = app.list_children("/app/queue").await.unwrap();
     assert!(
         moved.len() == 1 && !item.path.as_str().ends_with(&moved[0]),
@@ -127,6 +137,7 @@ async fn mirror_reads_and_actor_acts() {
     let anonymous = zookeeper::client(&connect).await;
     let markers = anonymous.list_children("/zooscope/ops").await.unwrap();
     assert!(markers.len() >= 2, "{markers:?}");
+
     let marker = format!("/zooscope/ops/{}", markers[0]);
     assert!(anonymous.set_data(&marker, b"void", None).await.is_err());
     assert!(
@@ -135,6 +146,7 @@ async fn mirror_reads_and_actor_acts() {
             .await
             .is_err()
     );
+
     drop((mirror, anonymous));
     // A session that was not closed would expire a moment later.
     eventually(
@@ -147,11 +159,13 @@ async fn mirror_reads_and_actor_acts() {
         },
     )
     .await;
+
     let log = console.log();
     assert!(
         !log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD),
         "no secret is logged"
     );
+
     for url in [
         "/clusters",
         "/audit?limit=100",
@@ -168,12 +182,14 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
     let connect = server.connect();
     let mirror = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
+
     // The mirror's user may do everything here, and the actor's nothing.
     let acl = [
         Acl::new(Permission::ALL, AuthId::authed()),
         Acl::new(Permission::ALL, mirror),
     ];
     create_lock(&app, &acl, &acl).await;
+
     let folder = tempfile::tempdir().unwrap();
     let console = Console::start_configured(&cluster_config(
         &connect,
@@ -183,6 +199,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
     ))
     .await;
     console.wait_until_live(TIMEOUT).await;
+
     let plan = console
         .plan(&release_action(&console.wait_for_holder("/lock").await))
         .await
@@ -209,6 +226,7 @@ async fn password_is_sent_only_to_verified_server() {
         name: "localhost",
         expired: false,
     };
+
     let folder = tempfile::tempdir().unwrap();
     let config = |connect: &str| {
         cluster_config(connect, "digest", MIRROR_PASSWORD, folder.path()) + &tls_config(&authority)
@@ -218,6 +236,7 @@ async fn password_is_sent_only_to_verified_server() {
     let tls_address = format!("tcp+tls://localhost:{}", tls_server.port());
     let console = Console::start_configured(&config(&tls_address)).await;
     console.wait_until_live(TIMEOUT).await;
+
     let received = String::from_utf8_lossy(&tls_server.received_bytes()).into_owned();
     assert!(
         received.contains(MIRROR_PASSWORD),
@@ -237,6 +256,7 @@ async fn password_is_sent_only_to_verified_server() {
         expired: true,
         ..valid
     };
+
     for (what, issuer, certificate) in [
         ("name", &authority, wrong_name),
         ("time", &authority, expired),
@@ -264,6 +284,7 @@ async fn password_is_sent_only_to_verified_server() {
         listener.local_addr().unwrap().port()
     );
     let console = Console::start_configured(&config(&tls_address)).await;
+
     for _ in 0..2 {
         let (mut stream, _) = tokio::time::timeout(Duration::from_secs(10), listener.accept())
             .await
@@ -273,6 +294,7 @@ async fn password_is_sent_only_to_verified_server() {
         let length = stream.read(&mut captured).await.unwrap();
         let output = String::from_utf8_lossy(&captured[..length]);
         assert_eq!(captured[0], 0x16, "a TLS handshake: {output}");
+
         assert!(
             !output.contains(MIRROR_PASSWORD)
                 && !output.contains("mirror")
@@ -280,6 +302,7 @@ async fn password_is_sent_only_to_verified_server() {
             "{output}"
         );
     }
+
     assert_ne!(
         console.cluster_info().await.info.status,
         ClusterStatus::Live
@@ -294,6 +317,7 @@ async fn plaintext_password_to_remote_host_is_refused() {
         "{users}{}",
         cluster_config("zk.example:2181", "digest", MIRROR_PASSWORD, folder.path())
     );
+
     for command in ["check-config", "serve"] {
         let (code, output) = run_with_config(command, &config).await;
         assert_eq!(code, Some(2), "{output}");
@@ -313,6 +337,7 @@ fn sasl_server(folder: &Path) -> Options {
          user_mirror=\"{MIRROR_PASSWORD}\" user_actor=\"{ACTOR_PASSWORD}\" user_app=\"app\"; }};"
     );
     std::fs::write(&jaas, users).unwrap();
+
     let mut options = options();
     options.java.push(format!(
         "-Djava.security.auth.login.config={}",
@@ -326,6 +351,7 @@ fn sasl_server(folder: &Path) -> Options {
         ]
         .map(str::to_owned),
     );
+
     options
 }
 
@@ -345,6 +371,7 @@ fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
         "ssl.hostnameVerification=false".to_owned(),
         "ssl.clientAuth=need".to_owned(),
     ]);
+
     (options, port)
 }
 
@@ -356,6 +383,7 @@ async fn create_lock(app: &Client, directory: &[Acl], contender: &[Acl]) {
     )
     .await
     .unwrap();
+
     let prefix = "/lock/_c_07b3c2a1-0000-4000-8000-000000000000-lock-";
     app.create(
         prefix,
@@ -420,12 +448,14 @@ async fn sasl_authenticates_mirror_and_actor() {
     let config = |password: &str| cluster_config(&connect, "sasl", password, folder.path());
     let console = Console::start_configured(&config(MIRROR_PASSWORD)).await;
     release_lock(&console, &app).await;
+
     let marker = app.list_children("/zooscope/ops").await.unwrap().remove(0);
     let denied = app
         .set_data(&format!("/zooscope/ops/{marker}"), b"void", None)
         .await
         .unwrap_err();
     assert_eq!(denied, Error::NoAuth, "nobody else can write markers");
+
     let log = console.log();
     assert!(
         !log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD),
@@ -457,6 +487,7 @@ async fn certificate_authenticates_mirror_and_actor() {
 
     let secure = format!("[[cluster]]\nname = 'test'\nzookeeper = 'tcp+tls://localhost:{port}'\n");
     let ca = tls_config(&authority);
+
     let identity = |name: &str| {
         let files = authority.issue_certificate(name);
         format!(
@@ -465,6 +496,7 @@ async fn certificate_authenticates_mirror_and_actor() {
             files.key.display()
         )
     };
+
     let config = format!(
         "{secure}{ca}{}[cluster.actor]\n{}",
         identity("mirror"),

@@ -68,6 +68,7 @@ async fn assert_releases_without_marker(console: &Console, client: &Client, path
     let outcome = entries
         .iter()
         .find(|entry| entry.audit_id == result.audit_id && entry.outcome.is_some());
+
     assert!(
         outcome
             .unwrap()
@@ -89,6 +90,7 @@ async fn wrong_address_names_its_cause() {
     };
     let tls_server = TlsServer::start(&authority, certificate, &closed).await;
     let web_server = start_other_server("HTTP/1.1 400 Bad Request\r\n\r\n").await;
+
     let tls = TlsFiles {
         ca: authority.file(),
         client_certificate: None,
@@ -114,6 +116,7 @@ async fn wrong_address_names_its_cause() {
             "the TLS handshake failed",
         ),
     ];
+
     let checks = cases.map(async |(address, tls, cause)| {
         let error = open_error(&address, tls).await.to_string();
         assert!(
@@ -121,6 +124,7 @@ async fn wrong_address_names_its_cause() {
             "{error}"
         );
     });
+
     futures::future::join_all(checks).await;
 
     let error = open_error(&format!("{closed},{web_server}"), None)
@@ -130,6 +134,7 @@ async fn wrong_address_names_its_cause() {
         error.contains(&format!("{closed}: the connection was refused")),
         "{error}"
     );
+
     assert!(
         error.contains(&format!("{web_server}: the answer is not")),
         "{error}"
@@ -158,6 +163,7 @@ async fn fill_quota(client: &Client, path: &str) {
         limits.as_bytes(),
     )
     .await;
+
     zookeeper::put(
         client,
         &format!("/zookeeper/quota{path}/zookeeper_stats"),
@@ -194,6 +200,7 @@ async fn full_quota_allows_a_release_and_is_named_otherwise() {
     let items = console.wait_for_items("/queue", 2).await;
     let refusal = refusal(console, &requeue_action(&items[0])).await;
     assert_eq!(refusal.code, RefusalCode::QuotaExceeded);
+
     assert!(
         refusal.detail.contains("/queue/") && refusal.detail.contains("quota"),
         "{refusal:?}"
@@ -249,12 +256,14 @@ impl Throttler {
         let mut first = [0; 64];
         let length = client.read(&mut first).await?;
         server.write_all(&first[..length]).await?;
+
         // The last byte of a `ConnectRequest` says whether a read-only server will do.
         if !first[..length].ends_with(&[0]) {
             return tokio::io::copy_bidirectional(&mut client, &mut server)
                 .await
                 .map(drop);
         }
+
         self.sessions.fetch_add(1, Ordering::SeqCst);
         write_frame(&mut client, &read_frame(&mut server).await?).await?;
 
@@ -262,6 +271,7 @@ impl Throttler {
         loop {
             let request = read_frame(&mut client).await?;
             let operation = i32::from_be_bytes(request[4..8].try_into().unwrap());
+
             // Pings and the end of a session are never throttled.
             let reply = if operation.abs() != 11 && dropped < self.drops.load(Ordering::SeqCst) {
                 dropped += 1;
@@ -298,6 +308,7 @@ async fn throttled_action_keeps_its_session_and_retries() {
     let console = Console::start(&throttler.clone().start(server.connect()).await).await;
     console.wait_until_live(TIMEOUT).await;
     hold_lock(&client, "/lock", &EPHEMERAL_SEQUENTIAL).await;
+
     let release = release_action(&console.wait_for_holder("/lock").await);
 
     throttler.drops.store(u32::MAX, Ordering::SeqCst);
@@ -309,6 +320,7 @@ async fn throttled_action_keeps_its_session_and_retries() {
     console.execute_action(&release).await;
     assert_eq!(child_names(&client, "/lock").await, [""; 0]);
     assert!(throttler.dropped_transactions.load(Ordering::SeqCst) > 0);
+
     assert_eq!(
         throttler.sessions.load(Ordering::SeqCst),
         2,

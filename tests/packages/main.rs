@@ -27,6 +27,7 @@ fn run_script(name: &str, program: &str) {
         is_root(),
         "the package tests need root for their namespaces"
     );
+
     require_program("buildah");
     require_program(program);
 

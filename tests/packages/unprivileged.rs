@@ -9,9 +9,11 @@ async fn console_acts_without_privileges() {
     let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
     console.wait_until_live(TIMEOUT).await;
+
     let read_proc =
         |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
     let status = read_proc("status");
+
     let line = |key: &str| {
         let line = status
             .lines()
@@ -22,10 +24,12 @@ async fn console_acts_without_privileges() {
             .unwrap_or_default()
             .to_owned()
     };
+
     assert_ne!(line("Uid:"), "0", "{status}");
     for key in ["CapEff:", "CapPrm:"] {
         assert_eq!(line(key).trim_start_matches('0'), "", "{key} {status}");
     }
+
     assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
     assert_eq!(line("NoNewPrivs:"), "1", "{status}");
     let mounts = read_proc("mountinfo");
@@ -44,6 +48,7 @@ async fn console_acts_without_privileges() {
     create_items(&client, "/confined/queue", "item", 2).await;
     let items = console.wait_for_items("/confined/queue", 2).await;
     console.execute_action(&dead_letter_action(&items[0])).await;
+
     let (code, output) = harness::console::run_command(&[
         "audit",
         "verify",

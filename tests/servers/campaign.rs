@@ -153,6 +153,7 @@ impl Campaign {
             }
             samples
         };
+
         let scenario = async {
             scenario.await;
             ended.cancel();
@@ -188,6 +189,7 @@ impl Campaign {
                 Default::default()
             }
         };
+
         Sample {
             lock,
             period,
@@ -206,11 +208,13 @@ impl Campaign {
                 let mut reply = peer.command(json!({"do": "log"})).await;
                 turns.extend(serde_json::from_value::<Vec<Turn>>(reply["turns"].take()).unwrap());
             }
+
             let moves = |path: &&str| {
                 turns
                     .iter()
                     .any(|turn| turn.lock == *path && turn.acquired_ms > now)
             };
+
             match LOCKS.iter().map(|lock| lock.path).find(|path| !moves(path)) {
                 Some(stuck) => Err(stuck),
                 None => Ok(turns),
@@ -267,6 +271,7 @@ impl Campaign {
             rarely_live.is_empty(),
             "at most {min_live_percent} % of the samples are live: {rarely_live:?}"
         );
+
         self.console.assert_no_panic();
     }
 }
@@ -280,6 +285,7 @@ fn seeded_random(name: &str) -> Random {
 #[tokio::test(flavor = "multi_thread")]
 async fn live_holder_is_right_during_faults() {
     const NAME: &str = "campaign with faults";
+
     let length = env_seconds("ZOOSCOPE_ENSEMBLE_SECONDS", 120);
     let mut random = seeded_random(NAME);
     let (campaign, mut ensemble, own) = Campaign::start(&mut random).await;
@@ -293,6 +299,7 @@ async fn live_holder_is_right_during_faults() {
             if remaining.is_empty() {
                 remaining = Fault::ALL.to_vec();
             }
+
             let fault = remaining.swap_remove(random.pick(0..remaining.len()));
             fault.happen(&mut ensemble, own, &mut random).await;
             count += 1;
@@ -317,6 +324,7 @@ async fn live_holder_is_right_during_faults() {
 #[tokio::test(flavor = "multi_thread")]
 async fn healthy_clients_cause_no_warning() {
     const NAME: &str = "campaign without faults";
+
     let length = env_seconds("ZOOSCOPE_ENSEMBLE_SECONDS", 45);
     let (campaign, _ensemble, _) = Campaign::start(&mut seeded_random(NAME)).await;
 

@@ -18,6 +18,7 @@ async fn item_of_disconnected_consumer_is_returned() {
     };
     let zookeeper = zookeeper::start(options).await;
     let connect = zookeeper.connect();
+
     let admin = format!(
         "http://{{host}}:{}/commands",
         zookeeper.admin_port().unwrap()
@@ -26,11 +27,13 @@ async fn item_of_disconnected_consumer_is_returned() {
         format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
     let console = &Console::start_configured(&config).await;
     console.wait_until_live(TIMEOUT).await;
+
     let kazoo = Peer::kazoo(&connect).await;
     kazoo
         .create_client("producer", "LockingQueue", "/gone/queue", json!({}))
         .await;
     kazoo.put("producer", "only").await;
+
     let item = console.wait_for_items("/gone/queue", 1).await.remove(0);
     // The client disconnects without closing its session.
     let owner = zookeeper_client::Client::connector()
@@ -39,11 +42,13 @@ async fn item_of_disconnected_consumer_is_returned() {
         .connect(&connect)
         .await
         .unwrap();
+
     let claim = format!("/gone/queue/taken/{}", item.name);
     owner
         .create(&claim, b"a consumer", &EPHEMERAL)
         .await
         .unwrap();
+
     // The timeout is only known while the client is connected.
     let id = zooscope_protocol::SessionId(owner.session_id().0);
     let url = format!("/clusters/test/sessions/at?session={id}");
@@ -53,11 +58,13 @@ async fn item_of_disconnected_consumer_is_returned() {
         })
         .await;
     drop(owner);
+
     let give_back = Action::GiveBack(GiveBack {
         target: Target::from(&item),
         to: ReturnPosition::Same,
         force: false,
     });
+
     let plan = eventually(
         "the consumer has no connection",
         Duration::from_secs(29),
@@ -69,6 +76,7 @@ async fn item_of_disconnected_consumer_is_returned() {
         },
     )
     .await;
+
     assert!(plan.guards.iter().any(|clause| clause.code == "owner_gone"));
     let executed = console.execute_plan(&plan, "gone").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);

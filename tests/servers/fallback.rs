@@ -68,6 +68,7 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
     for number in 0..120 {
         zookeeper::put(client, &format!("/tree/wide/n{number}"), b"old").await;
     }
+
     zookeeper::put(client, "/tree/a/b/large", &[b'x'; 10_000]).await;
     private::assert_hand_overs_follow(console, client, "/open", &EPHEMERAL_SEQUENTIAL).await;
     let options = private::options(CreateMode::EphemeralSequential);
@@ -108,6 +109,7 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
                 info.session, before.session,
                 "no request has ended the session"
             );
+
             if info.fallback.unwrap().scanned_at > before.fallback.unwrap().scanned_at {
                 Ok(())
             } else {
@@ -134,6 +136,7 @@ async fn imitate_keeper(zookeeper: String) -> (String, Arc<AtomicUsize>) {
             ));
         }
     });
+
     (address, unsupported)
 }
 
@@ -157,6 +160,7 @@ async fn forward_like_keeper(
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = TcpStream::connect(zookeeper).await?.into_split();
     tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
+
     loop {
         let mut request = vec![0; length as usize];
         from_client.read_exact(&mut request).await?;

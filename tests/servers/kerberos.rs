@@ -57,6 +57,7 @@ async fn hold_private_lock(server: &PrivateZooKeeper, path: &str) -> Client {
     )
     .await
     .unwrap();
+
     let prefix = format!("{path}/_c_07b3c2a1-0000-4000-8000-000000000000-lock-");
     app.create(
         &prefix,
@@ -101,6 +102,7 @@ async fn log_in(
         credentials: Some(Credentials::Kerberos(login.unwrap())),
         max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
     };
+
     SessionHandle::open(&options, TIMEOUT)
         .await
         .map(drop)
@@ -131,10 +133,12 @@ async fn lock_is_released_before_and_after_key_rotation() {
     for (name, _) in &keytabs {
         kdc.export(name, "");
     }
+
     kdc.admin(&format!(
         "ktremove -k {} {MIRROR} old",
         keytabs[0].1.display()
     ));
+
     let server_keytab = kdc.export("zookeeper/localhost", "");
     kdc.admin(&format!(
         "ktremove -k {} zookeeper/localhost old",
@@ -151,6 +155,7 @@ async fn each_aes_cipher_logs_in() {
     options
         .java
         .push("-Dsun.security.krb5.acceptor.subkey=true".to_owned());
+
     let ciphers = ["aes128-cts", "aes256-cts", "aes128-sha2", "aes256-sha2"];
     let all_ciphers = format!(
         "-e {}",
@@ -158,6 +163,7 @@ async fn each_aes_cipher_logs_in() {
     );
     kdc.export("zookeeper/localhost", &all_ciphers);
     kdc.admin(&format!("cpw -randkey {all_ciphers} krbtgt/{REALM}"));
+
     let server = zookeeper::start(options).await;
 
     for cipher in ciphers {
@@ -166,6 +172,7 @@ async fn each_aes_cipher_logs_in() {
         kdc.admin(&format!(
             "setstr zookeeper/localhost session_enctypes {cipher}"
         ));
+
         let result = log_in(
             &connect_string(&server),
             cipher,
@@ -222,11 +229,13 @@ async fn failed_login_names_its_cause() {
         .await,
         Ok(())
     );
+
     kdc.add_principal("other/localhost");
     assert_fails(
         log_in(&connect, MIRROR, &keytab, &kdcs, Some("other/{host}")).await,
         "refused the ticket",
     );
+
     let without_kerberos =
         log_in(&connect_string(&open_server), MIRROR, &keytab, &kdcs, None).await;
     assert_fails(without_kerberos, "does not accept Kerberos");
@@ -249,6 +258,7 @@ async fn clock_skew_is_named() {
         std::env::consts::ARCH
     );
     require_file(library.as_ref());
+
     let kdc = Kdc::start().await;
     // The login fails before anything is sent to the server.
     let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -273,6 +283,7 @@ async fn check_config_explains_mistakes() {
     let kdc = Kdc::start().await;
     let keytab = kdc.add_principal(MIRROR);
     let folder = tempfile::tempdir().unwrap();
+
     // Unlike a password, a ticket may go to another machine without TLS.
     let valid = cluster_table("zk.example.test") + &identity_table("auth", MIRROR, &keytab);
 
@@ -285,6 +296,7 @@ async fn check_config_explains_mistakes() {
         )
         .await
     };
+
     let (code, output) = check(&kdc.config_file()).await;
     assert_eq!(code, Some(0), "{output}");
     let (code, output) = check(&folder.path().join("missing")).await;
@@ -296,6 +308,7 @@ async fn check_config_explains_mistakes() {
     let shared = folder.path().join("shared.keytab");
     std::fs::copy(&keytab, &shared).unwrap();
     std::fs::set_permissions(&shared, std::fs::Permissions::from_mode(0o644)).unwrap();
+
     let with_keytab =
         |other: &Path| valid.replace(keytab.to_str().unwrap(), other.to_str().unwrap());
     for (config, key, cause) in [

@@ -45,12 +45,14 @@ async fn wait_for_sources(console: &Console, expected: &[(String, bool)]) -> Vec
             let found = sources
                 .iter()
                 .map(|source| (source.server.clone(), source.by != SourceKind::Nothing));
+
             let is_pending = |source: &SessionSource| {
                 source
                     .problem
                     .as_ref()
                     .is_some_and(|problem| problem.contains("yet"))
             };
+
             let is_expected =
                 sources.len() == expected.len() && found.collect::<BTreeSet<_>>() == expected;
             if is_expected && !sources.iter().any(is_pending) {
@@ -90,6 +92,7 @@ async fn queue_contenders(observer: &Client, connects: &[String]) -> Vec<Peer> {
         peers.push(peer);
         zookeeper::wait_for_children(observer, LOCK, peers.len()).await;
     }
+
     peers
 }
 
@@ -110,6 +113,7 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
                 .unwrap_or_default();
             findings
                 .retain(|finding| !matches!(finding.code.as_str(), "waiting_long" | "held_long"));
+
             for finding in &findings {
                 assert_eq!(
                     (finding.code.as_str(), &finding.members[..]),
@@ -177,6 +181,7 @@ async fn unreached_server_is_named_and_not_judged() {
     let password = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&password, "canary").unwrap();
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o600)).unwrap();
+
     let auth = format!(
         "auth = {{ scheme = 'digest', user = 'console', password_file = '{}' }}",
         password.path().display()
@@ -197,6 +202,7 @@ async fn unreached_server_is_named_and_not_judged() {
         "{sources:?}"
     );
     assert_only_broken_waiter_is_found(&console, &client).await;
+
     let warning = holder_warning(&console)
         .await
         .expect("the holder's server has not reported");
@@ -240,6 +246,7 @@ async fn members_are_counted_once_and_follow_a_reconfig() {
         .await
         .unwrap();
     expected.remove(removed);
+
     wait_for_sources(&console, &expected).await;
 }
 
@@ -258,6 +265,7 @@ async fn unreadable_member_list_is_explained() {
     let leader = ensemble.servers[ensemble.leader().await].connect();
     let client = zookeeper::client(&leader).await;
     zookeeper::put(&client, "/app", b"").await;
+
     client
         .create("/app/owned", b"", &zookeeper::EPHEMERAL)
         .await
@@ -280,6 +288,7 @@ async fn unreadable_member_list_is_explained() {
                 .and_then(|source| source.problem.as_ref());
             let is_explained =
                 problem.is_some_and(|problem| problem.contains("may have more servers"));
+
             if is_explained && detail.session.expires_in_ms.is_some() {
                 Ok(())
             } else {
@@ -325,6 +334,7 @@ async fn local_sessions_show_the_expiry_or_the_reason() {
                     .filter_map(|source| source.problem.as_ref());
                 let has_reason = problems.any(|problem| problem.contains("localSessionsEnabled"));
                 let found = (detail.session.expires_in_ms.is_some(), has_reason);
+
                 if found == (has_expiry, !has_expiry) {
                     Ok(())
                 } else {

@@ -50,6 +50,7 @@ async fn follower_that_is_cut_off_makes_the_mirror_stale() {
     let console = Console::start_live(&ensemble.servers[follower].connect()).await;
     let client = zookeeper::client(&ensemble.servers[leader].connect()).await;
     zookeeper::put(&client, LOCK, b"").await;
+
     let holder = contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
     let waiter = contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
     wait_for_order(&console, LOCK, &[holder.clone(), waiter.clone()]).await;
@@ -57,10 +58,12 @@ async fn follower_that_is_cut_off_makes_the_mirror_stale() {
     ensemble.cut_off(follower);
     let cut_at = Instant::now();
     client.delete(&holder, None).await.unwrap();
+
     let info = wait_for_info(&console, "the mirror is stale", |info| {
         info.status == ClusterStatus::Stale
     })
     .await;
+
     harness::print_line(&format!(
         "a cut-off follower was stale after {:.1?}",
         cut_at.elapsed()
@@ -105,6 +108,7 @@ async fn throttled_console_keeps_its_session() {
             .as_ref()
             .is_some_and(|cause| cause.contains("throttles"))
     };
+
     let info = wait_for_info(console, "the status names the overload", is_overloaded).await;
     assert_eq!(info.status, ClusterStatus::Stale);
     drop(load);
@@ -142,11 +146,13 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
     let second = fixture.client().await;
     let start = wait_for_recording(&fixture.console).await.since.unwrap();
     zookeeper::put(&first, LOCK, b"").await;
+
     let order = [
         contend(&first, LOCK, &EPHEMERAL_SEQUENTIAL).await,
         contend(&second, LOCK, &EPHEMERAL_SEQUENTIAL).await,
     ];
     wait_for_order(&fixture.console, LOCK, &order).await;
+
     let data = fixture.zookeeper.directory().join("data");
     let backup = fixture.zookeeper.directory().join("backup");
     copy_folder(&data, &backup);
@@ -163,6 +169,7 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
     fixture.zookeeper.kill9();
     copy_folder(&backup, &data);
     fixture.zookeeper.restart().await.unwrap();
+
     let console = &fixture.console;
     wait_for_info(console, "the rollback is reported", |info| {
         info.rollback.is_some()
@@ -190,6 +197,7 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
             .filter_map(|contender| Some((contender.acquired?, contender.ended)));
         let mut holds: Vec<_> = holds.collect();
         holds.sort_unstable();
+
         if holds.len() == 3 {
             Ok(holds)
         } else {
@@ -197,6 +205,7 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
         }
     })
     .await;
+
     let ends_before_next = holds
         .windows(2)
         .all(|pair| pair[0].1.is_some_and(|ended| ended <= pair[1].0));
@@ -216,6 +225,7 @@ async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
     let first = Proxy::start(&ensemble.servers[leader].connect()).await;
     let second = Proxy::start(&ensemble.servers[follower].connect()).await;
     second.cut();
+
     let console = Console::start_live(&format!("{},{}", first.connect(), second.connect())).await;
     let session = console.cluster_info().await.info.session;
 
@@ -223,6 +233,7 @@ async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
     first.cut();
     let is_back =
         |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
+
     assert_eq!(
         wait_for_info(&console, "the mirror is live again", is_back)
             .await
@@ -236,6 +247,7 @@ async fn restart_is_no_rollback() {
     let mut fixture = Fixture::start().await;
     zookeeper::put(&fixture.client().await, "/kept", b"").await;
     fixture.console.wait_for_znode("/kept").await;
+
     let session = fixture.console.cluster_info().await.info.session;
 
     fixture.zookeeper.restart().await.unwrap();

@@ -51,6 +51,7 @@ async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
                     .map_err(|error| error.to_string())?
                     .status();
                 let is_fast = reply.is_success() && start.elapsed() < Duration::from_secs(1);
+
                 if is_fast {
                     Ok(())
                 } else {
@@ -89,6 +90,7 @@ async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
     let sockets = peer
         .command(json!({"do": "socket", "client": client}))
         .await;
+
     let address = |end: &Value| {
         let host = end[0].as_str().unwrap();
         let port = end[1].as_u64().unwrap();
@@ -119,6 +121,7 @@ async fn assert_client_matches_socket(
     let path = format!("/who-{}", zookeeper.port());
     let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
     let (client_address, server) = socket_addresses(&peer, "worker").await;
+
     // Client address, expiry and znodes come from different sources.
     let detail = eventually("client, expiry and znode are known", TIMEOUT, async || {
         let detail = get_session(console, &id).await;
@@ -132,12 +135,14 @@ async fn assert_client_matches_socket(
             let all_replied = detail.sources.iter().all(|source| source.problem.is_none());
             client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && all_replied
         };
+
         match detail {
             Some(detail) if complete(&detail) => Ok(detail),
             detail => Err(detail),
         }
     })
     .await;
+
     let ClientSessionBody {
         client_info: client,
         expires_in_ms,
@@ -150,6 +155,7 @@ async fn assert_client_matches_socket(
         (Some(4_000), Some(true))
     );
     assert!(client.last_operation.is_some(), "{client:?}");
+
     // The client pings every 1.3 s, and a tick takes 0.5 s.
     let remaining = expires_in_ms.expect("a standalone server reports the expiry");
     assert!(remaining <= 5_000, "{remaining}");
@@ -160,11 +166,13 @@ async fn assert_client_matches_socket(
     );
     assert_eq!(detail.sources[0].server, zookeeper.connect());
     assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
+
     let listed = get_sessions(console).await;
     assert!(
         listed.iter().any(|listed| listed.session.to_string() == id),
         "{listed:?}"
     );
+
     let lock = console.lock(&path).await.expect("the lock");
     assert_eq!(
         lock.lock.holders[0].client.as_deref(),
@@ -203,6 +211,7 @@ pub(crate) async fn assert_sources_match_socket(options: Options) {
     })
     .await;
     wait_for_admin_server(&zookeeper).await;
+
     let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     assert_client_matches_socket(&by_admin, &zookeeper, SourceKind::AdminServer).await;
     drop(by_admin);
@@ -226,6 +235,7 @@ async fn lost_client_expires_when_predicted() {
     let paused = Peer::kazoo(&zookeeper.connect()).await;
     let killed = Peer::kazoo(&zookeeper.connect()).await;
     wait_for_admin_server(&zookeeper).await;
+
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
     eventually("the AdminServer is used", TIMEOUT, async || {
@@ -236,8 +246,10 @@ async fn lost_client_expires_when_predicted() {
         if all { Ok(()) } else { Err(found) }
     })
     .await;
+
     let stopped = create_holder(&paused, "stopped", "/lost/stopped", SESSION_LIFETIME).await;
     let dead = create_holder(&killed, "dead", "/lost/dead", SESSION_LIFETIME).await;
+
     // The timeout is only known while the client is connected.
     for id in [&dead, &stopped] {
         eventually("the session timeout is known", TIMEOUT, async || {
@@ -248,8 +260,10 @@ async fn lost_client_expires_when_predicted() {
         })
         .await;
     }
+
     paused.pause();
     drop(killed);
+
     // The dead client's connection is closed, the suspended one's is open. Both sessions continue.
     let mut expires = None;
     let mut remaining = u64::MAX;
@@ -259,18 +273,22 @@ async fn lost_client_expires_when_predicted() {
             Instant::now() < limit,
             "the session did not end; last: {expires:?}"
         );
+
         match get_session(&console, &dead).await {
             Some(found) if found.session.ephemerals == 0 => break zooscope::clock::now(),
             Some(found) if found.session.client_info.connected == Some(false) => {
                 assert_eq!(found.session.client_info.client, None);
                 let now = found.session.expires_in_ms.expect("the expiry is known");
+
                 // Each reply of the server corrects the prediction a little.
                 assert!(
                     now <= remaining.saturating_add(2_000),
                     "{remaining} ms, then {now} ms"
                 );
+
                 remaining = now;
                 expires = found.session.client_info.expires;
+
                 if let Some(stopped) = get_session(&console, &stopped).await {
                     let connected = stopped.session.client_info.connected;
                     assert_ne!(
@@ -283,8 +301,10 @@ async fn lost_client_expires_when_predicted() {
             Some(_) => {}
             None => break zooscope::clock::now(),
         }
+
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
+
     let expires = expires.expect("the expiry was known before the session ended");
     let difference = ended_at.0 - expires.0;
     assert!(
@@ -301,6 +321,7 @@ async fn disabled_commands_are_explained() {
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     let console = start_console(&zookeeper.connect(), "off").await;
     let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
+
     let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
         let detail = get_session(&console, &id).await.ok_or("no session")?;
         let problem = detail
@@ -313,11 +334,13 @@ async fn disabled_commands_are_explained() {
         Ok::<_, &str>((detail, problem))
     })
     .await;
+
     assert_eq!(
         detail.session.client_info,
         zooscope_protocol::ClientInfo::default()
     );
     assert_eq!(detail.sources[0].by, SourceKind::Nothing);
+
     for part in [
         "4lw.commands.whitelist=",
         "cons",
@@ -337,10 +360,12 @@ async fn admin_server_of_another_server_is_ignored() {
         ..options()
     })
     .await;
+
     // Both servers have the same host, and therefore the same AdminServer URL.
     wait_for_admin_server(&other).await;
     let connect = format!("{},{}", zookeeper.connect(), other.connect());
     let console = start_console(&connect, &admin_url(&other)).await;
+
     let sources = eventually("both servers have replied", TIMEOUT, async || {
         let sources = get_sources(&console).await;
         if sources
@@ -354,6 +379,7 @@ async fn admin_server_of_another_server_is_ignored() {
         }
     })
     .await;
+
     let kinds: Vec<_> = sources.iter().map(|source| source.by).collect();
     assert_eq!(
         kinds,
@@ -373,12 +399,14 @@ async fn servers_are_queried_only_on_demand() {
         line.and_then(|count| count.parse::<u64>().ok())
             .unwrap_or_else(|| panic!("{text}"))
     };
+
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(request_count().await, 0);
     let start = Instant::now();
     for _ in 0..20 {
         assert_eq!(get_sources(&console).await.len(), 1);
     }
+
     // `cons` and `dump`, at most every five seconds.
     let count = request_count().await;
     let rounds = 1 + start.elapsed().as_secs() / 5;
@@ -398,6 +426,7 @@ async fn waiter_without_watch_is_reported() {
     .await;
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     wait_for_admin_server(&zookeeper).await;
+
     for admin in [admin_url(&zookeeper), "off".to_owned()] {
         let console = start_console(&zookeeper.connect(), &admin).await;
         let path = if admin == "off" {
@@ -408,14 +437,17 @@ async fn waiter_without_watch_is_reported() {
         let name = path.trim_start_matches('/');
         let client = zookeeper::client(&zookeeper.connect()).await;
         create_holder(&peer, name, path, Duration::from_secs(4)).await;
+
         // A contender of kazoo that doesn't watch the one before it.
         let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
         let contender =
             create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
+
         // And one that does.
         let waiter = format!("{name}-waiter");
         peer.create_client(&waiter, "Lock", path, json!({})).await;
         peer.start_acquiring(&waiter).await;
+
         let found = eventually(
             "the contender without a watch is reported",
             Duration::from_secs(30),
@@ -445,6 +477,7 @@ async fn sessions_of_all_servers_are_merged() {
     for server in &ensemble.servers {
         wait_for_admin_server(server).await;
     }
+
     let admin = admin_url(&ensemble.servers[0]);
     for (admin, kind) in [
         (admin.as_str(), SourceKind::AdminServer),
@@ -460,6 +493,7 @@ async fn sessions_of_all_servers_are_merged() {
             assert_eq!(server_address, server.connect());
             holders.push((id, client_address, server_address, peer));
         }
+
         for (id, client_address, server_address, _) in &holders {
             // The replies of the servers may be from different moments.
             let detail = eventually("client and expiry are known", TIMEOUT, async || {
@@ -471,6 +505,7 @@ async fn sessions_of_all_servers_are_merged() {
                 detail.filter(complete).ok_or(())
             })
             .await;
+
             let peer = &detail.session.client_info;
             assert_eq!(
                 (peer.client.as_ref(), peer.server.as_ref()),
@@ -480,6 +515,7 @@ async fn sessions_of_all_servers_are_merged() {
                 (peer.connected, peer.timeout_ms),
                 (Some(true), Some(10_000))
             );
+
             let remaining = detail.session.expires_in_ms.unwrap_or_default();
             assert!((1_000..=11_500).contains(&remaining), "{remaining}");
             assert!(
@@ -488,6 +524,7 @@ async fn sessions_of_all_servers_are_merged() {
                 detail.sources
             );
         }
+
         if kind == SourceKind::FourLetterWords {
             assert_hanging_server_is_skipped(&console, &ensemble, &holders).await;
         }
@@ -507,6 +544,7 @@ async fn assert_hanging_server_is_skipped(
         .session
         .expect("a session")
         .to_string();
+
     let console_server = eventually("the console's server is known", TIMEOUT, async || {
         get_session(console, &own)
             .await
@@ -514,6 +552,7 @@ async fn assert_hanging_server_is_skipped(
             .ok_or(())
     })
     .await;
+
     let mut paused = None;
     for server in &ensemble.servers {
         let leads = server
@@ -525,8 +564,10 @@ async fn assert_hanging_server_is_skipped(
             paused = Some(server);
         }
     }
+
     let paused = paused.expect("one of two followers is not used by the console");
     paused.pause().unwrap();
+
     let found = eventually(
         "only the suspended server is missing",
         TIMEOUT,
@@ -538,12 +579,14 @@ async fn assert_hanging_server_is_skipped(
                 "{:?}",
                 start.elapsed()
             );
+
             let unreachable = |source: &&SessionSource| source.by == SourceKind::Nothing;
             let unreachable: Vec<_> = found
                 .iter()
                 .filter(unreachable)
                 .map(|source| source.server.clone())
                 .collect();
+
             if unreachable == [paused.connect()] {
                 Ok(found)
             } else {
@@ -552,10 +595,12 @@ async fn assert_hanging_server_is_skipped(
         },
     )
     .await;
+
     assert!(
         found.iter().any(|source| source.problem.is_some()),
         "{found:?}"
     );
+
     for found in get_sessions(console).await {
         let own = holders
             .iter()
@@ -563,15 +608,18 @@ async fn assert_hanging_server_is_skipped(
         let Some((_, client, server, _)) = own else {
             continue;
         };
+
         assert_ne!(
             found.client_info.connected,
             Some(false),
             "its connection is unknown: {found:?}"
         );
+
         if *server != paused.connect() {
             assert_eq!(found.client_info.client.as_ref(), Some(client));
         }
     }
+
     paused.resume().unwrap();
 }
 
@@ -589,10 +637,12 @@ async fn invalid_session_queries_are_refused() {
         let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
         assert_eq!(reply.problem().status, status, "{path}");
     }
+
     for path in ["sessions", "waits", "findings", "findings?code=herd"] {
         let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.text);
     }
+
     let reply = console
         .get(&format!(
             "/clusters/{CLUSTER}/sessions?q={}",

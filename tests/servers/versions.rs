@@ -47,6 +47,7 @@ async fn assert_main_features_work(version: &str) {
         version == "debian" || running.contains(version),
         "{running}"
     );
+
     harness::print_line(running);
 
     assert_locks_work(&fixture).await;
@@ -86,6 +87,7 @@ async fn assert_queues_work(fixture: &LockFixture) {
         .console()
         .execute_action(&requeue_action(&items[0]))
         .await;
+
     assert_eq!(
         fixture.take_items("queue", 3).await,
         ["two", "three", "one"]

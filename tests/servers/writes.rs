@@ -44,6 +44,7 @@ async fn actions_skip_a_read_only_member() {
     let [isolated, _] = ensemble.followers().await;
     ensemble.cut_off(isolated);
     ensemble.restart(isolated).await;
+
     eventually(
         "the member is read-only",
         TIMEOUT,
@@ -84,12 +85,14 @@ async fn actions_work_on_3_4_within_its_limits() {
         .with_server_version(3, 4, 14);
     let client = connector.connect(&server.connect()).await.unwrap();
     client.create("/queue", b"", &PERSISTENT).await.unwrap();
+
     for data in ["first", "second"] {
         client
             .create("/queue/entry-100-", data.as_bytes(), &PERSISTENT_SEQUENTIAL)
             .await
             .unwrap();
     }
+
     let console = Console::start_live(&server.connect()).await;
 
     let items = console.wait_for_items("/queue", 2).await;
@@ -102,6 +105,7 @@ async fn actions_work_on_3_4_within_its_limits() {
             .0,
         b"first"
     );
+
     let (_, moved) = console.execute_action(&dead_letter_action(&items[1])).await;
     assert_eq!(
         client
@@ -116,6 +120,7 @@ async fn actions_work_on_3_4_within_its_limits() {
     console
         .execute_action(&create("/config", CreateMode::Persistent))
         .await;
+
     let target = console.wait_for_target("/config").await;
     let write = |kib: usize| {
         Action::SetData(SetData {
@@ -123,10 +128,12 @@ async fn actions_work_on_3_4_within_its_limits() {
             data: Bytes(vec![1; kib * 1024]),
         })
     };
+
     assert_eq!(
         refusal(&console, &write(513)).await.code,
         RefusalCode::DataTooLarge
     );
+
     console.execute_action(&write(511)).await;
     assert_eq!(
         client.get_data("/config").await.unwrap().0.len(),

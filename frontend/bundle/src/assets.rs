@@ -43,6 +43,7 @@ impl Assets {
             fs::create_dir_all(parent)
                 .with_context(|| format!("cannot create {}", parent.display()))?;
         }
+
         fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
         if self.urls.insert(name.to_owned(), file.to_owned()).is_some() {
             bail!("two assets are named {name}");
@@ -67,6 +68,7 @@ impl Assets {
             rest = after;
         }
         filled.push_str(rest);
+
         Ok(filled)
     }
 
@@ -79,11 +81,13 @@ impl Assets {
             if text.matches('{').count() != text.matches('}').count() {
                 bail!("{}: unbalanced braces", path.display());
             }
+
             for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
                 joined.push_str(line);
                 joined.push('\n');
             }
         }
+
         Ok(joined)
     }
 }

@@ -34,6 +34,7 @@ pub(crate) fn list_files(directory: &Path) -> Result<Vec<PathBuf>> {
         }
     }
     files.sort();
+
     Ok(files)
 }
 
@@ -68,6 +69,7 @@ pub(crate) fn hash_inputs(program: &Path, sources: &Path, release: bool) -> Resu
         hasher.update((content.len() as u64).to_le_bytes());
         hasher.update(&content);
     }
+
     Ok(hex(&hasher.finalize()))
 }
 
@@ -88,6 +90,7 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
     for path in list_files(directory)? {
         let content = read(&path)?;
         sizes.plain += content.len();
+
         // Fonts are compressed already.
         if path
             .extension()
@@ -96,8 +99,10 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
             sizes.brotli += content.len();
             continue;
         }
+
         let brotli = brotli(&content, release)?;
         sizes.brotli += brotli.len().min(content.len());
+
         for (extension, compressed) in [("br", brotli), ("gz", gzip(&content, release)?)] {
             if compressed.len() < content.len() {
                 let copy = PathBuf::from(format!("{}.{extension}", path.display()));
@@ -106,6 +111,7 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
             }
         }
     }
+
     Ok(sizes)
 }
 
@@ -116,6 +122,7 @@ fn brotli(content: &[u8], release: bool) -> Result<Vec<u8>> {
         size_hint: content.len(),
         ..BrotliEncoderParams::default()
     };
+
     let mut compressed = Vec::new();
     brotli::BrotliCompress(&mut &content[..], &mut compressed, &parameters)
         .context("brotli failed")?;

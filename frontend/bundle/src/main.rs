@@ -36,6 +36,7 @@ fn main() -> Result<()> {
         println!("{} is up to date", site.display());
         return Ok(());
     }
+
     // Without this file the site is rebuilt, so an interrupted run cannot leave a broken one behind.
     let _ = fs::remove_file(&stamp);
 
@@ -47,6 +48,7 @@ fn main() -> Result<()> {
         &next,
         &workspace.target.join("site.bindings"),
     )?;
+
     let sizes = files::write_compressed_copies(&next, release)?;
     files::remove_directory(&site)?;
     fs::rename(&next, &site)
@@ -60,6 +62,7 @@ fn main() -> Result<()> {
         sizes.brotli / 1000,
         started.elapsed().as_secs_f32()
     );
+
     Ok(())
 }
 
@@ -69,6 +72,7 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
     for path in files::list_files(&sources.join("fonts"))? {
         assets.add(&files::relative_name(sources, &path)?, &files::read(&path)?)?;
     }
+
     assets.add("favicon.svg", &files::read(&sources.join("favicon.svg"))?)?;
     assets.add(
         "site.css",
@@ -78,6 +82,7 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
     wasm::generate_bindings(program, bindings)?;
     assets.add("site.wasm", &files::read(&bindings.join("site_bg.wasm"))?)?;
     assets.add("site.js", &files::read(&bindings.join("site.js"))?)?;
+
     for path in files::list_files(&bindings.join("snippets"))? {
         // No hash, because the generated script already contains the name.
         let name = files::relative_name(bindings, &path)?;
@@ -88,6 +93,7 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
         let text = files::read_text(&sources.join("js").join(script))?;
         assets.add(script, assets.fill_placeholders(&text)?.as_bytes())?;
     }
+
     let index = assets.fill_placeholders(&files::read_text(&sources.join("index.html"))?)?;
     if index.contains("style=") || index.contains("<style") {
         bail!(

@@ -49,6 +49,7 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
             String::from_utf8_lossy(&output.stderr)
         );
     }
+
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let directory = |key: &str| -> Result<PathBuf> {
         let text = metadata[key]
@@ -56,6 +57,7 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
             .with_context(|| format!("cargo metadata returned no {key}"))?;
         Ok(PathBuf::from(text))
     };
+
     Ok(Workspace {
         root: directory("workspace_root")?,
         target: directory("target_directory")?,
@@ -88,6 +90,7 @@ pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
     if !status.success() {
         bail!("the site does not compile");
     }
+
     Ok(workspace
         .target
         .join(TARGET)
@@ -106,6 +109,7 @@ pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> 
     bindgen
         .remove_name_section(true)
         .remove_producers_section(true);
+
     bindgen
         .web(true)?
         .generate(directory)

@@ -14,6 +14,7 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
         .location()
         .protocol()
         .is_ok_and(|protocol| protocol == "http:");
+
     let banner = move || {
         view! {
             <section class="page-banner" aria-label="Access" data-testid="first-look">
@@ -28,6 +29,7 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
             {when(move || is_open.get(), move || steps_dialog(is_open))}
         }
     };
+
     when(
         move || user.with(|user| user.mode) == Some(AuthMode::Key),
         banner,

@@ -45,6 +45,7 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
     } else {
         "Resume actions"
     };
+
     let body = if on {
         text::FREEZE_BODY
     } else {
@@ -54,21 +55,25 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
     let submission = Submission::default();
     let close = move || freeze_dialog_state.set(None);
     let missing = move || is_reason_missing(reason);
+
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if missing() {
             return;
         }
+
         let body = FreezeBody {
             on,
             reason: reason.get_untracked().trim().to_owned(),
         };
+
         submission.send(async move {
             user.set_session(api::freeze(&body).await?);
             close();
             Ok(())
         });
     };
+
     let content = view! {
         <form class="card sheet-form plain" on:submit=submit>
             {dialog_head(view! { <h2>{title}</h2> }, close)}

@@ -22,6 +22,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let user = expect_context::<CurrentUser>();
     let view = use_view(|| View::Overview);
+
     let count = move |read: fn(&Overview) -> Badge| {
         Memo::new(move |_| {
             if view.is_ready() && cluster.has_evidence.get() {
@@ -31,6 +32,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
             }
         })
     };
+
     let locks = count(|overview| Some((format_number(u64::from(overview.locks)), Level::Ok, None)));
     let queues =
         count(|overview| Some((format_number(u64::from(overview.queues)), Level::Ok, None)));
@@ -41,6 +43,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
             Some((format!("{count}!"), Level::Critical, Some(hint)))
         }
     });
+
     let requests = Memo::new(move |_| match user.pending_count() {
         0 => None,
         count => {
@@ -52,6 +55,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
             ))
         }
     });
+
     let none = count(|_| None);
     let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));
     let more = RwSignal::new(false);
@@ -59,6 +63,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
         current.track();
         more.set(false);
     });
+
     let item = move |page: Page, symbol: Icon, count: Memo<Badge>| {
         let name = page.name();
         let badge = move || {
@@ -71,6 +76,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
                 }
             })
         };
+
         let own_page = page.clone();
         view! {
             <a
@@ -83,12 +89,14 @@ pub(crate) fn Sidebar() -> impl IntoView {
             </a>
         }
     };
+
     let group = |name: &'static str| view! { <p class="rail-group">{name}</p> };
     let znodes = move || {
         let is_live = matches!(cluster.status.get(), ConnectionStatus::Live(_));
         let count = cluster.info.read().as_ref()?.znodes;
         is_live.then(|| text::many(count, "znode", "znodes"))
     };
+
     let server = move || {
         cluster
             .info
@@ -96,6 +104,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
             .as_ref()
             .and_then(|info| info.server_version.clone())
     };
+
     let version = move || {
         stream
             .server
@@ -103,12 +112,14 @@ pub(crate) fn Sidebar() -> impl IntoView {
             .as_ref()
             .map(|server| format!("Zooscope {}", server.version))
     };
+
     let is_under_more = move || {
         let main_pages = [Page::Overview, Page::Locks, Page::Queues, Page::Waits];
         current
             .get()
             .is_some_and(|page| !main_pages.contains(&page))
     };
+
     view! {
         <aside class="rail" aria-label="Zooscope">
             <a class="brand" href=router.live_href(Page::Overview)>

@@ -34,6 +34,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
             zookeeper_outage(cluster.info.read().as_ref()?, stream.clock.present())
         }
     });
+
     // Screen readers announce the title again whenever it is redrawn.
     let title = Memo::new(move |_| outage.read().as_ref().map(|outage| outage.title));
 
@@ -44,6 +45,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
             since,
             ..
         } = outage.get()?;
+
         let last_known = (!cluster.unavailable.get()).then_some(text::LAST_KNOWN_STATE);
         Some(view! {
             " · " <span class="mono">{address}</span>
@@ -51,6 +53,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
             <span class="banner-cause">{prose(&cause)} " " {last_known}</span>
         })
     };
+
     dynamic(move || {
         title.get().map(|title| {
             view! {
@@ -104,6 +107,7 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };
     let cause = text::as_sentence(info.error.as_deref().unwrap_or(usual_cause));
+
     Some(Outage {
         title,
         address: info.connect.clone(),

@@ -18,6 +18,7 @@ pub(crate) fn listen(
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
         let after_g = g_pressed.get_value();
         g_pressed.set_value(false);
+
         // Many keyboards need AltGr for brackets.
         let with_modifier = has_modifier(&event) && !event.get_modifier_state("AltGraph");
         let is_typing = is_on(
@@ -27,6 +28,7 @@ pub(crate) fn listen(
         if event.default_prevented() || with_modifier || is_typing || open_dialog().is_some() {
             return;
         }
+
         let mut handled = true;
         match event.key().as_str() {
             key if after_g => handled = open_page_for(router, key),
@@ -44,6 +46,7 @@ pub(crate) fn listen(
             key @ ("." | "e" | "/" | "n" | "Escape") => handled = click_shortcut_target(key),
             _ => handled = false,
         }
+
         if handled {
             event.prevent_default();
         }
@@ -74,6 +77,7 @@ fn click_shortcut_target(key: &str) -> bool {
     let Some(element) = in_row.or_else(|| find_element(&selector)) else {
         return false;
     };
+
     if let Some(input) = element.dyn_ref::<web_sys::HtmlInputElement>() {
         let _ = input.focus();
         input.select();
@@ -108,18 +112,21 @@ pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
     let others = SHORTCUTS
         .into_iter()
         .map(|(keys, action)| (keys.to_owned(), action));
+
     let row = |(keys, action): (String, &'static str)| {
         let keys = keys
             .split_whitespace()
             .map(|key| view! { <kbd>{key.to_owned()}</kbd> " " });
         view! { <dt>{keys.collect_view()}</dt><dd>{action}</dd> }
     };
+
     let content = view! {
         <div class="card">
             {dialog_head(view! { <h2>"Keyboard shortcuts"</h2> }, move || open.set(false))}
             <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl>
         </div>
     };
+
     modal(
         "help",
         "Keyboard shortcuts",

@@ -24,6 +24,7 @@ const AXIS_LABELS: i64 = 9;
 pub(crate) fn TimeBar() -> impl IntoView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
+
     // Keep the scrubber while it moves.
     let state = Memo::new(move |_| (router.is_rewound(), clock.moment.with(Option::is_some)));
     dynamic(move || match state.get() {
@@ -40,6 +41,7 @@ fn live_page_note() -> AnyView {
         let at = router.route()?.rewound_to()?;
         Some(view! { <time class="num" title=local_and_utc(at)>{short_time(at)}</time> })
     };
+
     view! {
         <div class="time-bar note" data-testid="live-note">
             <p class="grow">"This page always shows the present. Other pages show " {dynamic(moment)} "."</p>
@@ -54,6 +56,7 @@ fn live_button() -> AnyView {
     let press = move |_| {
         history.leave();
     };
+
     view! {
         <button type="button" class="button solid live-button" data-testid="live-button" on:click=press>
             "Back to live" <kbd>"L"</kbd>
@@ -74,9 +77,11 @@ fn time_bar() -> AnyView {
         };
         scoped_timeout(open, DRAG_PAUSE);
     });
+
     let shown = latest(move || dragged.get().or_else(|| clock.moment.get()));
     let at = move || shown.get().unwrap_or_default();
     let day = move || text::day_and_age(at(), clock.present(), utc_offset_minutes(at()));
+
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
             <div class="shown-moment">
@@ -107,6 +112,7 @@ fn scrubber(
         let total = history
             .map
             .with(|map| map.as_ref().map(|map| total_shape(&map.total)));
+
         let incidents = history.incidents.with(|incidents| {
             let sides = |incident: &Incident| {
                 let start = axis.position(incident.since);
@@ -116,6 +122,7 @@ fn scrubber(
                         .max(start + 2.0),
                 )
             };
+
             let is_visible = |incident: &&Incident| {
                 incident.since < axis.to && incident.until.is_none_or(|until| until > axis.from)
             };
@@ -126,18 +133,22 @@ fn scrubber(
                 .map(frame)
                 .collect::<String>()
         });
+
         [("incident", incidents)]
             .into_iter()
             .chain(total)
             .collect::<Vec<Shape>>()
     };
+
     let marks = move || vec![("cursor", frame((position(), position())))];
     let gaps = move || gap_sides(history.axis(), &history.gaps());
+
     let drag = move |event: web_sys::Event| {
         if let Ok(position) = event_target_value(&event).parse::<f64>() {
             dragged.set(Some(untrack(|| history.axis()).time_at(position)));
         }
     };
+
     view! {
         <div class="scrubber">
             <div class="scrubber-chart">
@@ -169,9 +180,11 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
         };
         return Some(note.into_any());
     }
+
     let is_current = |incident: &&Incident| {
         incident.since <= at && incident.until.is_none_or(|until| at < until)
     };
+
     let incident = history.incidents.with(|incidents| {
         incidents
             .iter()
@@ -179,6 +192,7 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
             .max_by_key(|incident| incident.severity)
             .cloned()
     })?;
+
     let subject = incident.about.path().map(ToString::to_string);
     let note = view! {
         <a class="link" href=router.live_href(Page::Incidents)>

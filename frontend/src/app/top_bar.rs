@@ -36,6 +36,7 @@ pub(crate) fn TopBar(
         {
             return Some("Read-only mode: actions are disabled.");
         }
+
         cluster
             .info
             .read()
@@ -43,6 +44,7 @@ pub(crate) fn TopBar(
             .is_keeper()
             .then_some(notice::KEEPER_ACTIONS)
     });
+
     view! {
         <header class="bar">
             <ClusterSelect/>
@@ -84,11 +86,13 @@ fn FallbackButton() -> impl IntoView {
         let cause = cause.get()?;
         let explanation = notice::fallback_cause(cause);
         let is_keeper = cause == FallbackCause::Keeper;
+
         let dialog = move || {
             let content = view! {
                 <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
                 <p>"The last scan is " {scan_age()} " old. " {is_keeper.then_some(notice::KEEPER_ACTIONS)}</p>
             };
+
             card_dialog(
                 "Periodic scans",
                 "fallback-dialog",
@@ -96,6 +100,7 @@ fn FallbackButton() -> impl IntoView {
                 content,
             )
         };
+
         Some(view! {
             <button type="button" class="chip fallback" title=explanation data-testid="fallback" on:click=move |_| is_open.set(true)>
                 "scan" <span class="fallback-age">{scan_age()} " old"</span>
@@ -110,11 +115,13 @@ fn RewindButton() -> impl IntoView {
     let router = expect_context::<Router>();
     let history = expect_context::<History>();
     let is_rewound = Memo::new(move |_| router.is_rewound());
+
     let press = move |_| {
         if !history.leave() {
             history.open_present();
         }
     };
+
     view! {
         <button
             type="button"
@@ -139,6 +146,7 @@ fn ThemeButton() -> impl IntoView {
         Theme::Dark => icon(Icon::DARK),
         Theme::Light => icon(Icon::LIGHT),
     };
+
     let label = move || format!("Theme: {}. Click to change", theme.get().name());
     view! {
         <button
@@ -168,6 +176,7 @@ fn CopyLinkButton() -> impl IntoView {
 fn ClusterSelect() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let router = expect_context::<Router>();
+
     let names = Memo::new(move |_| {
         stream
             .server
@@ -176,6 +185,7 @@ fn ClusterSelect() -> impl IntoView {
             .map(|server| server.clusters.clone())
             .unwrap_or_default()
     });
+
     let choose = move |event: web_sys::Event| {
         let page = router.route_untracked().map(|route| route.page.list_page());
         router.navigate(Route::new(
@@ -183,16 +193,19 @@ fn ClusterSelect() -> impl IntoView {
             page.unwrap_or(Page::Overview),
         ));
     };
+
     dynamic(move || {
         let names = names.get();
         if names.len() < 2 {
             return view! { <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span> }.into_any();
         }
+
         let option = |name: String| {
             let cluster = name.clone();
             let value = name.clone();
             view! { <option value=value prop:selected=move || router.cluster() == cluster>{name}</option> }
         };
+
         view! {
             <label class="cluster-choice">
                 <span class="hidden-label">"Cluster"</span>
@@ -208,6 +221,7 @@ fn ClusterSelect() -> impl IntoView {
 fn ConnectionIndicator() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let stream = expect_context::<Stream>();
+
     let class = move || match cluster.status.get() {
         ConnectionStatus::Live(_) => "state live",
         ConnectionStatus::Connecting
@@ -219,6 +233,7 @@ fn ConnectionIndicator() -> impl IntoView {
         | ConnectionStatus::Disconnected(_)
         | ConnectionStatus::Failed(_) => "state critical",
     };
+
     let hint = move || {
         let mut description = cluster.status.get().description();
         stream.clock.present();
@@ -229,12 +244,14 @@ fn ConnectionIndicator() -> impl IntoView {
         }
         description
     };
+
     // Screen readers announce only changes of the state, not of its age.
     let announcement = Memo::new(move |_| match cluster.status.get() {
         ConnectionStatus::Live(_) => "Live".to_owned(),
         ConnectionStatus::Scanning(..) => "Loading all znodes".to_owned(),
         other => other.description(),
     });
+
     view! {
         <span class=class title=hint data-testid="connection-state" data-state=move || cluster.status.get().name()>
             <span class="dot" aria-hidden="true"></span>
@@ -251,12 +268,14 @@ fn GlobalSearch() -> impl IntoView {
     let selected = RwSignal::new(0_usize);
     let open = RwSignal::new(false);
     let input = NodeRef::<leptos::html::Input>::new();
+
     let search = move |view: fn(String) -> View| {
         use_view(move || {
             let query = Some(query.read().trim().to_owned()).filter(|query| !query.is_empty())?;
             Some(view(query))
         })
     };
+
     let locks = search(|query| View::Locks {
         query,
         sort: Default::default(),
@@ -267,6 +286,7 @@ fn GlobalSearch() -> impl IntoView {
         sort: Default::default(),
         limit: MAX_RESULTS_PER_KIND,
     });
+
     let sessions = search(|query| View::Sessions {
         query,
         limit: MAX_RESULTS_PER_KIND,
@@ -275,11 +295,13 @@ fn GlobalSearch() -> impl IntoView {
         move || (router.cluster(), query.read().trim().to_owned()),
         MAX_RESULTS_PER_KIND as usize,
     );
+
     let results = Memo::new(move |_| {
         let text = query.read().trim().to_lowercase();
         if text.is_empty() {
             return Vec::new();
         }
+
         let mut results: Vec<(Page, String, &'static str)> = Vec::new();
         let lock = |lock: &Lock| {
             (
@@ -288,6 +310,7 @@ fn GlobalSearch() -> impl IntoView {
                 "Locks",
             )
         };
+
         locks.read(|list: &LockList| results.extend(list.rows.iter().map(lock)));
         let queue = |queue: &Queue| {
             (
@@ -296,9 +319,11 @@ fn GlobalSearch() -> impl IntoView {
                 "Queues",
             )
         };
+
         queues.read(|list: &QueueList| results.extend(list.rows.iter().map(queue)));
         results
             .retain(|(_, path, _)| !text.starts_with('/') || path.to_lowercase().contains(&text));
+
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
         sessions.read(|list: &SessionList| {
             results.extend(list.rows.iter().filter_map(|session| {
@@ -319,6 +344,7 @@ fn GlobalSearch() -> impl IntoView {
                     .then_some((Page::Session(id), line, "Sessions"))
             }));
         });
+
         let found = znodes.found.read();
         let znode = |found: &SearchMatch| {
             (
@@ -327,12 +353,14 @@ fn GlobalSearch() -> impl IntoView {
                 "Tree",
             )
         };
+
         results.extend(found.items.iter().map(znode));
         if !found.items.is_empty() {
             results.push((Page::Search, "All results".to_owned(), "Search"));
         }
         results
     });
+
     let close = move || {
         open.set(false);
         query.set(String::new());
@@ -340,6 +368,7 @@ fn GlobalSearch() -> impl IntoView {
             let _ = input.blur();
         }
     };
+
     let open_result = move |index: usize| {
         let page = results
             .read_untracked()
@@ -355,6 +384,7 @@ fn GlobalSearch() -> impl IntoView {
             router.navigate(route.link(page).with("q", text.trim()));
         }
     };
+
     let handle_key = move |event: web_sys::KeyboardEvent| {
         let count = results.with_untracked(Vec::len);
         match event.key().as_str() {
@@ -366,6 +396,7 @@ fn GlobalSearch() -> impl IntoView {
             "Escape" => close(),
             _ => return,
         }
+
         let row = document().get_element_by_id(&format!("found-{}", selected.get_untracked()));
         if let Some(row) = row {
             row.scroll_into_view_with_bool(false);
@@ -373,6 +404,7 @@ fn GlobalSearch() -> impl IntoView {
         event.prevent_default();
         event.stop_propagation();
     };
+
     focus_on_ctrl_k(input);
     let rows = move || {
         let row = |(index, (_, path, kind)): (usize, (Page, String, &'static str))| {
@@ -391,6 +423,7 @@ fn GlobalSearch() -> impl IntoView {
                 </li>
             }
         };
+
         results
             .get()
             .into_iter()
@@ -398,6 +431,7 @@ fn GlobalSearch() -> impl IntoView {
             .map(row)
             .collect_view()
     };
+
     let cluster = expect_context::<ClusterState>();
     let no_results = move || match znodes.error.get() {
         Some(error) => error,
@@ -405,6 +439,7 @@ fn GlobalSearch() -> impl IntoView {
         None if cluster.has_evidence.get() => "No results".to_owned(),
         None => text::NO_EVIDENCE_NOTE.to_owned(),
     };
+
     let list = move || {
         view! {
             <ul class="found" id="found" role="listbox" aria-label="Search">
@@ -413,6 +448,7 @@ fn GlobalSearch() -> impl IntoView {
             </ul>
         }
     };
+
     let is_open = Memo::new(move |_| open.get() && !query.read().trim().is_empty());
     view! {
         <div class="finder">

@@ -24,10 +24,12 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let sessions_open = RwSignal::new(false);
     let button = NodeRef::<leptos::html::Button>::new();
     let container = NodeRef::<leptos::html::Div>::new();
+
     let close = move || {
         open.set(false);
         set_focus(button.get_untracked());
     };
+
     let handle_key = move |event: web_sys::KeyboardEvent| {
         if event.key() == "Escape" && open.get_untracked() {
             event.prevent_default();
@@ -35,17 +37,20 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             close();
         }
     };
+
     // Close when the focus moves elsewhere, but not when a click focuses nothing.
     let handle_focus_change = move |event: web_sys::FocusEvent| {
         if event.related_target().is_some() && !is_inside(container, event.related_target()) {
             open.set(false);
         }
     };
+
     let outside_clicks = window_event_listener(leptos::ev::pointerdown, move |event| {
         if open.get_untracked() && !is_inside(container, event.target()) {
             open.set(false);
         }
     });
+
     on_cleanup(move || outside_clicks.remove());
     let button_content = move || {
         user.session().map(|session| {
@@ -57,6 +62,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             }
         })
     };
+
     let label = move || user.with(|session| format!("{} {}", session.name, session.role));
     let menu = move || {
         let session = user.session().filter(|_| open.get())?;
@@ -67,6 +73,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             freeze_dialog_state,
         ))
     };
+
     view! {
         <div class="user" node_ref=container on:keydown=handle_key on:focusout=handle_focus_change>
             <button
@@ -100,6 +107,7 @@ fn menu_panel(
     let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
     let frozen = session.frozen.is_some();
     let disabled_reason = freeze_disabled_reason(!frozen);
+
     let press_sign_out = move |_| {
         spawn_local(async move {
             match api::sign_out().await {
@@ -108,11 +116,13 @@ fn menu_panel(
             }
         });
     };
+
     let last_step_up = move || {
         user.ms_since_step_up().map(|elapsed| {
             view! { <dt>"Identity confirmed"</dt><dd class="num">{format_duration(elapsed)} " ago"</dd> }
         })
     };
+
     let link = move |page: Page, symbol: Icon| {
         let name = page.name();
         view! {
@@ -121,18 +131,21 @@ fn menu_panel(
             </a>
         }
     };
+
     let button =
         move |testid: &'static str, symbol: Icon, label: &'static str, dialog: RwSignal<bool>| {
             let press = move |_| {
                 open.set(false);
                 dialog.set(true);
             };
+
             view! {
                 <button type="button" class="user-menu-item" data-testid=testid on:click=press>
                     {icon(symbol)} {label}
                 </button>
             }
         };
+
     view! {
         <div class="user-menu" id="person-menu" role="group" aria-label="Signed-in user" data-testid="person-menu">
             <div class="user-menu-head">
@@ -198,6 +211,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
         toasts,
     };
     user_sessions.refresh();
+
     let list = move || {
         user_sessions.sessions.with(|sessions| match sessions {
             None => skeleton(2),
@@ -211,6 +225,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
             }
         })
     };
+
     let others = move || {
         let sessions = user_sessions.sessions.read();
         let has_others =
@@ -218,6 +233,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
         has_others
             .then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
     };
+
     let content = view! {
         <p class="soft">{text::SIGN_INS_BODY}</p>
         {dynamic(list)}
@@ -240,6 +256,7 @@ impl UserSessions {
         if self.working.get_untracked() {
             return;
         }
+
         self.working.set(true);
         spawn_local(async move {
             let result = match &id {
@@ -251,6 +268,7 @@ impl UserSessions {
             } else {
                 "All other sessions ended."
             };
+
             match result {
                 Ok(()) => self.toasts.show_success(ended),
                 Err(error) => self.toasts.show_error(&error),
@@ -272,10 +290,12 @@ fn row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + 
         format_duration(session.unused_ms),
         format_duration(session.left_ms)
     );
+
     let end = match session.current {
         true => view! { <span class="chip">"this browser"</span> }.into_any(),
         false => end_button(Some(session.id.clone()), user_sessions).into_any(),
     };
+
     view! {
         <li class="sign-in-row" data-testid="sign-in-row" data-current=session.current.to_string()>
             <div class="grow">
@@ -292,6 +312,7 @@ fn end_button(id: Option<String>, user_sessions: UserSessions) -> impl IntoView 
         Some(_) => ("End session", "end-session"),
         None => ("End all other sessions", "end-other-sessions"),
     };
+
     view! {
         <button
             type="button"

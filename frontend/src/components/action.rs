@@ -87,12 +87,15 @@ pub(crate) fn action_button(
     let cluster = expect_context::<ClusterState>();
     let reviews = expect_context::<Reviews>();
     let path = Memo::new(move |_| path());
+
     let common_reason = move || match &*path.read() {
         Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
         None => cluster.disabled_reason.get(),
     };
+
     let disabled_reason = Memo::new(move |_| common_reason().or_else(&other_reason));
     let working = Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
+
     view! {
         <span title=move || disabled_reason.get() class="action">
             <button
@@ -152,6 +155,7 @@ pub(crate) fn release_lock(
             1 => None,
             _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
         };
+
         let recipe_reason =
             |lock: &Lock| recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence);
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
@@ -173,6 +177,7 @@ pub(crate) fn release_member(
         {
             return Some(text::NOT_HOLDING.to_owned());
         }
+
         match lock.read().as_ref() {
             None => Some("No lock at this path".to_owned()),
             Some(lock) => recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence),
@@ -190,12 +195,14 @@ pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> An
             .as_ref()
             .map(|membership| membership.lock.clone())
     };
+
     let member = move || {
         membership
             .read()
             .as_ref()
             .map(|membership| membership.member.clone())
     };
+
     let disabled_reason = move || {
         let holds = member().is_some_and(|member| member.state == MemberState::Holding);
         (!holds).then(|| text::NOT_HOLDING.to_owned())
@@ -228,6 +235,7 @@ pub(crate) fn item_button(
             .get()
             .or(item_reason.map(str::to_owned))
     };
+
     let path = queue.clone();
     let target = move || item.read().as_ref().map(|item| item.path.clone());
     let review = move |reviews: Reviews| {
@@ -235,6 +243,7 @@ pub(crate) fn item_button(
             reviews.start(queue.clone(), action(seen.target()), Some(seen));
         }
     };
+
     action_button(
         button,
         move || Some(path.clone()),
@@ -257,22 +266,26 @@ pub(crate) fn remedy_button(
         RemedyKind::Cure => CURE,
         RemedyKind::Stop => return None,
     };
+
     let disabled_reason = move || match remedy.read().as_ref() {
         None => Some(text::NOT_HOLDING.to_owned()),
         Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why)),
     };
+
     let target = move || {
         remedy
             .read()
             .as_ref()
             .and_then(|remedy| remedy.target.clone())
     };
+
     let target_path = move || target().map(|target| target.path);
     let (lock, path) = (lock.clone(), lock.clone());
     let review = move |reviews: Reviews| {
         let Some(target) = untrack(target) else {
             return;
         };
+
         let seen = member.get_untracked().as_ref().map(expected_member);
         let action = match (kind, &seen) {
             (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
@@ -282,6 +295,7 @@ pub(crate) fn remedy_button(
         };
         reviews.start(lock.clone(), action, seen);
     };
+
     Some(action_button(
         button,
         move || Some(path.clone()),
@@ -300,11 +314,13 @@ pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>)
             .min_by_key(|lock| lock.as_str())
             .cloned()
     };
+
     let disabled_reason = move || {
         lock()
             .is_none()
             .then(|| "This session holds no locks.".to_owned())
     };
+
     action_button(EVICT, lock, lock, disabled_reason, move |reviews| {
         if let Some(lock) = untrack(lock) {
             reviews.start(lock, Action::Evict(SessionTarget { session }), None);

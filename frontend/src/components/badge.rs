@@ -41,6 +41,7 @@ pub(crate) fn evidence_links(members: &[ZnodePath]) -> impl IntoView + use<> {
         let href = router.live_href(Page::Tree(Some(tree_path)));
         view! { <a class="link mono" href=href title=title>{path_suffix(path.as_str())}</a> }
     };
+
     let links: Vec<_> = members.iter().map(link).collect();
     (!links.is_empty()).then(
         || view! { <span class="evidence"><span class="quiet">"Evidence:"</span> {links}</span> },
@@ -111,6 +112,7 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     if cluster.is_stale() {
         class.push_str(" stale");
     }
+
     if let Some(info) = &*cluster.info.read()
         && text::environment(&info.environment).is_some()
     {
@@ -122,5 +124,6 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
             class.push_str(" in-production");
         }
     }
+
     class
 }

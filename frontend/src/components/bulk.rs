@@ -66,6 +66,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
     let path = review.subject.to_string();
     let review = StoredValue::new(review);
     let close = move || jobs.close();
+
     let plan = move || {
         stage.set(Stage::Planning);
         fields.confirmation.set(String::new());
@@ -78,17 +79,20 @@ fn review_bulk(review: BulkReview) -> AnyView {
             let _ = stage.try_set(response.map_or_else(Stage::Refused, Stage::Ready));
         });
     };
+
     plan();
     let start = move || {
         let Some(plan) = stage.read_untracked().plan().cloned() else {
             return;
         };
+
         let request = fields.request(key.get_value());
         stage.set(Stage::Starting(plan.clone()));
         spawn_local(async move {
             let Some(cluster) = review.try_with_value(|review| review.cluster.clone()) else {
                 return;
             };
+
             let error = match api::start_bulk(&cluster, &plan.plan.digest, &request).await {
                 Ok(progress) => return jobs.track(cluster, progress),
                 Err(error) => error,
@@ -98,12 +102,14 @@ fn review_bulk(review: BulkReview) -> AnyView {
                 Some(RefusalCode::UnknownPlan) => Stage::Refused(error),
                 _ => Stage::NotStarted(plan, error),
             };
+
             // The dialog was closed.
             if let Some(Stage::NotStarted(_, error) | Stage::Refused(error)) = stage.try_set(next) {
                 toasts.show_message(Level::Warn, format!("{title}: {}", error.message()));
             }
         });
     };
+
     let plan_body = Memo::new(move |_| stage.read().plan().cloned());
     let is_starting = move || matches!(*stage.read(), Stage::Starting(_));
     let form = ConfirmForm {
@@ -135,6 +141,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
         execute: Callback::new(move |()| start()),
         cancel: Callback::new(move |()| close()),
     };
+
     let has_plan = Memo::new(move |_| plan_body.with(Option::is_some));
     let content = view! {
         <div class="sheet-body" data-action="bulk">
@@ -147,6 +154,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
             {dynamic(move || has_plan.get().then(|| confirm_form(form, ().into_any())))}
         </div>
     };
+
     let dismiss = move || {
         if !untrack(is_starting) {
             close();
@@ -195,6 +203,7 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
             </li>
         }
     };
+
     let excluded: Vec<_> = plan
         .refused
         .iter()
@@ -202,6 +211,7 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
         .map(item)
         .collect();
     let more = (plan.refused_count as usize).saturating_sub(excluded.len());
+
     let skipped = (plan.refused_count > 0).then(|| {
         view! {
             <details class="left-out" open=true data-testid="bulk-left-out">
@@ -211,6 +221,7 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
             </details>
         }
     });
+
     view! {
         <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=plan.count.to_string()>
             <dt>"Items"</dt>
@@ -230,17 +241,21 @@ fn bulk_progress(digest: String) -> AnyView {
     let Some(initial) = jobs.job(&digest) else {
         return ().into_any();
     };
+
     let job = Memo::new(move |_| jobs.job(&digest));
     let title = text::bulk_title(&initial.progress.action);
     let path = initial.progress.subject.to_string();
     let count = initial.progress.count;
+
     let done = move || {
         job.read().as_ref().map_or(0, |job| {
             job.progress.count.saturating_sub(job.progress.left)
         })
     };
+
     let state = Memo::new(move |_| job.read().as_ref().map(|job| job.progress.state));
     let name = move || state.get().map(|state| json_name(&state));
+
     let reason = move || {
         let job = job.read();
         let job = job.as_ref()?;
@@ -250,6 +265,7 @@ fn bulk_progress(digest: String) -> AnyView {
             .or(job.progress.because.as_ref())?;
         Some(view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(reason)}</p> })
     };
+
     let figure = move |name: &'static str, testid: &'static str, read: fn(&BulkJob) -> u32| {
         let value = move || {
             job.read()
@@ -258,11 +274,13 @@ fn bulk_progress(digest: String) -> AnyView {
         };
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{dynamic(value)}</dd></div> }
     };
+
     let is_finished = Memo::new(move |_| {
         job.read()
             .as_ref()
             .is_none_or(|job| job.progress.is_finished())
     });
+
     let actions = move || {
         if is_finished.get() {
             let restore = move || {
@@ -272,6 +290,7 @@ fn bulk_progress(digest: String) -> AnyView {
                 else {
                     return;
                 };
+
                 let subject = progress.subject;
                 let select = Selection::Job(SelectedJob {
                     job: progress.digest,
@@ -281,6 +300,7 @@ fn bulk_progress(digest: String) -> AnyView {
                     select,
                 };
                 close();
+
                 after_dialog_closes(move || {
                     jobs.review(BulkReview {
                         cluster,
@@ -289,6 +309,7 @@ fn bulk_progress(digest: String) -> AnyView {
                     })
                 });
             };
+
             let can_restore = job.read_untracked().as_ref().is_some_and(|job| {
                 let can_undo = matches!(
                     job.progress.action,
@@ -296,18 +317,21 @@ fn bulk_progress(digest: String) -> AnyView {
                 );
                 can_undo && job.progress.done > 0
             });
+
             return view! {
                 {button("bulk-close", "Close", close)}
                 {can_restore.then(|| button("bulk-restore", "Undo…", restore))}
             }
             .into_any();
         }
+
         let stopping = move || state.get() == Some(BulkState::Stopping);
         let press = move |_| {
             if let Some(job) = job.get_untracked() {
                 jobs.stop(&job);
             }
         };
+
         view! {
             <button type="button" class="button" data-testid="bulk-stop" prop:disabled=stopping on:click=press>
                 {dynamic(move || if stopping() { "Stopping…" } else { "Stop" })}
@@ -316,6 +340,7 @@ fn bulk_progress(digest: String) -> AnyView {
         }
         .into_any()
     };
+
     let list = move || job.read().as_ref().map(|job| results(&job.results));
     let content = view! {
         <div class="sheet-body" data-action="bulk">
@@ -354,6 +379,7 @@ fn results(results: &[BulkResult]) -> impl IntoView + use<> {
         .take(MAX_RESULTS_SHOWN)
         .map(row)
         .collect();
+
     let truncated = (results.len() > MAX_RESULTS_SHOWN)
         .then(|| view! { <p class="footnote">{text::shown_of(MAX_RESULTS_SHOWN, results.len() as u32)}</p> });
     view! { <ul class="bulk-results">{rows}</ul> {truncated} }
@@ -367,10 +393,12 @@ fn row(result: &BulkResult) -> impl IntoView + use<> {
         BulkOutcome::Failed => Level::Warn,
         BulkOutcome::Unknown => Level::Critical,
     };
+
     let entry = result.audit_id.clone().map(|id| {
         let href = router.href(Page::Audit(Some(id)));
         view! { <a class="link" href=href>"Audit"</a> }
     });
+
     let path = result.path.to_string();
     view! {
         <li data-testid="bulk-result" data-path=path>

@@ -36,6 +36,7 @@ impl Submission {
         if self.is_running.get_untracked() {
             return;
         }
+
         self.is_running.set(true);
         spawn_local(async move {
             if let Err(error) = request.await {
@@ -77,6 +78,7 @@ impl ConfirmFields {
         if !requirements.tickets.is_empty() && self.ticket.read().trim().is_empty() {
             return Some("Enter a ticket.".to_owned());
         }
+
         self.confirmation.with(|typed| {
             let confirmation = confirmation.filter(|confirmation| !confirmation.accepts(typed))?;
             Some(text::needs_confirm(
@@ -129,10 +131,12 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
         ticket,
         confirmation,
     } = fields;
+
     let ticket_pattern = Memo::new(move |_| {
         let tickets = requirements.get()?.0.tickets;
         (!tickets.is_empty()).then(|| tickets.join(" and "))
     });
+
     let ticket_label = move || {
         if ticket_pattern.with(Option::is_some) {
             "Ticket"
@@ -140,6 +144,7 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
             "Ticket (optional)"
         }
     };
+
     let expected = Memo::new(move |_| requirements.read().as_ref()?.1.clone());
     let confirmation_field = move |Confirmation { what, expected }: Confirmation| {
         view! {
@@ -158,6 +163,7 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
             </label>
         }
     };
+
     let step_up = move || {
         let required = requirements
             .read()
@@ -167,14 +173,17 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
             view! { <p class="quiet" data-testid=format!("{testid_prefix}-needs-proof")>"You will be asked to confirm your identity."</p> }
         })
     };
+
     let first = NodeRef::new();
     focus_field_on_mount(first);
+
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if disabled_reason.with_untracked(Option::is_none) {
             form.execute.run(());
         }
     };
+
     view! {
         <form class="sheet-form" on:submit=submit>
             <div class="answers">
@@ -277,6 +286,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let name = user
         .with(|session| session.name.clone())
         .unwrap_or_default();
+
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let password = field
@@ -289,6 +299,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
                 .set(Some("Enter your password.".to_owned()));
             return;
         }
+
         submission.send(async move {
             let response = api::step_up(&StepUpRequest { password }).await;
             user.set_session(response.inspect_err(|_| reset_password_field(field))?);
@@ -299,6 +310,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
             Ok(())
         });
     };
+
     Effect::new(move || set_focus(field.get()));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">

@@ -28,6 +28,7 @@ pub(crate) fn FilterField(
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
     Effect::new(move || set_focus(input.get().filter(|_| focused)));
+
     let value = Memo::new(move |_| router.query(key));
     let clear_on_escape = move |event: web_sys::KeyboardEvent| {
         if event.key() == "Escape" {
@@ -38,6 +39,7 @@ pub(crate) fn FilterField(
             }
         }
     };
+
     view! {
         <label class="field">
             {icon(Icon::SEARCH)} <span class="hidden-label">{label}</span>
@@ -188,6 +190,7 @@ pub(crate) fn segmented_control<T: Copy + PartialEq + Send + Sync + 'static>(
             </button>
         }
     };
+
     view! {
         <div class="segments" role="group" aria-label=label>
             {options.into_iter().map(button).collect_view()}
@@ -212,6 +215,7 @@ where
             .map_or("", |(_, name, _)| *name);
         router.set_query(key, name);
     };
+
     let labels = options
         .iter()
         .map(|(option, _, label)| (*option, *label))
@@ -242,6 +246,7 @@ pub(crate) fn CopyButton(
             }
         });
     };
+
     view! {
         <button type="button" class=class title=format!("Copy {what}") aria-label=format!("Copy {what}") on:click=press>
             {dynamic(move || if copied.get() { icon(Icon::CHECK) } else { icon(symbol) })}
@@ -263,9 +268,11 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
         site_url(&api::cluster_url(&cluster)),
         encode(path, true)
     );
+
     let button = |name: &'static str, what: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what/></span> }
     };
+
     view! {
         <p class="copies soft">
             {button("zkCli", "command", format!("get -s {}", shell_quote(path)))}
@@ -295,9 +302,11 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
     let Ok(field) = document().create_element("textarea") else {
         return false;
     };
+
     let field: web_sys::HtmlTextAreaElement = field.unchecked_into();
     field.set_value(value);
     field.set_class_name("hidden-label");
+
     // Elements outside of an open dialog cannot be focused.
     let Some(parent) = open_dialog().or_else(|| document().body().map(Into::into)) else {
         return false;
@@ -305,6 +314,7 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
     if parent.append_child(&field).is_err() {
         return false;
     }
+
     let focused = document().active_element();
     field.select();
     let copied = js_sys::Reflect::get(&document(), &"execCommand".into())

@@ -26,6 +26,7 @@ pub(crate) fn modal(
             close();
         }
     };
+
     view! {
         <dialog
             class=class
@@ -61,6 +62,7 @@ fn open_on_mount() -> NodeRef<DialogElement> {
             let _ = dialog.show_modal();
         }
     });
+
     dialog
 }
 
@@ -109,6 +111,7 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
             review(input);
         }
     };
+
     let error = Memo::new(move |_| input.get().err());
     let content = view! {
         <form class="card sheet-form plain" on:submit=submit>
@@ -173,6 +176,7 @@ pub(crate) fn ToastList() -> impl IntoView {
             .shown
             .with(|shown| shown.iter().map(|toast| toast.id).collect::<Vec<_>>())
     };
+
     let row = move |id: u32, _| {
         let toast = toasts
             .shown
@@ -180,6 +184,7 @@ pub(crate) fn ToastList() -> impl IntoView {
             .iter()
             .find(|toast| toast.id == id)
             .cloned()?;
+
         let action = toast.action.map(|(message, action)| {
             let press = move |_| {
                 toasts.dismiss(id);
@@ -187,6 +192,7 @@ pub(crate) fn ToastList() -> impl IntoView {
             };
             view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{message}</button> }
         });
+
         Some(view! {
             <div class=format!("toast {}", level_class(toast.level)) data-testid="toast">
                 {level_mark(toast.level)} <span>{toast.message}</span> {action}
@@ -196,6 +202,7 @@ pub(crate) fn ToastList() -> impl IntoView {
             </div>
         })
     };
+
     view! {
         <div class="toasts" role="status" aria-live="polite">
             {keyed_rows(ids, row)}

@@ -61,6 +61,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
     if before == after {
         return view! { <p class="quiet">"No changes."</p> }.into_any();
     }
+
     let lines = number_lines(diff_lines(before, after));
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
     let part = |(index, lines): (usize, &&[NumberedLine])| {
@@ -74,12 +75,14 @@ fn diff_view(before: &str, after: &str) -> AnyView {
             .iter()
             .map(NumberedLine::view)
             .collect_view();
+
         let end = lines[folded.end..]
             .iter()
             .map(NumberedLine::view)
             .collect_view();
         view! { {start} {folded_lines(lines[folded].to_vec())} {end} }
     };
+
     let parts = parts.iter().enumerate().map(part).collect_view();
     view! {
         <div class="diff mono" role="group" aria-label="Changes" tabindex="0" data-testid="diff">{parts}</div>
@@ -133,6 +136,7 @@ fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     };
     let label = text::many(lines.len() as u64, one, several);
     let opened = RwSignal::new(false);
+
     Some(
         view! {
             <details class="fold" on:toggle=move |_| opened.set(true)>

@@ -19,21 +19,25 @@ pub(crate) fn track_drag(
     if event.button() != 0 {
         return;
     }
+
     let start = (f64::from(event.client_x()), f64::from(event.client_y()));
     let moved = window_event_listener(leptos::ev::pointermove, move |event| {
         let distance = (
             f64::from(event.client_x()) - start.0,
             f64::from(event.client_y()) - start.1,
         );
+
         // The page may close during a drag.
         let Some(is_dragging) = dragged.try_get_value() else {
             return;
         };
+
         if is_dragging || distance.0.hypot(distance.1) > THRESHOLD {
             dragged.set_value(true);
             moved(distance);
         }
     });
+
     let listeners = Rc::new(RefCell::new(vec![moved]));
     let to_remove = Rc::clone(&listeners);
     let end = move || {
@@ -43,6 +47,7 @@ pub(crate) fn track_drag(
             .for_each(WindowListenerHandle::remove);
         request_animation_frame(move || dragged.set_value(false));
     };
+
     let up = end.clone();
     let cancelled = end;
     listeners.borrow_mut().extend([

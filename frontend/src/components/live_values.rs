@@ -65,6 +65,7 @@ fn live_time(
                 .map(|moment| format(moment, Timestamp(clock.now()))),
         )
     };
+
     let class = move || format!("num {}", level_class(level.get()));
     view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }
         .into_any()
@@ -75,6 +76,7 @@ pub(crate) fn session_expiry(
     client: impl Fn() -> Option<ClientInfo> + Send + Sync + 'static,
 ) -> impl IntoView {
     const USUAL_TIMEOUT: u32 = 15_000;
+
     let clock = expect_context::<Stream>().clock;
     let expiry = Memo::new(move |_| {
         client()
@@ -86,6 +88,7 @@ pub(crate) fn session_expiry(
             })
             .unwrap_or_default()
     });
+
     let moment = Memo::new(move |_| expiry.get().0);
     let level = Memo::new(
         move |_| match moment.get().map(|moment| moment.0 - clock.now()) {
@@ -99,6 +102,7 @@ pub(crate) fn session_expiry(
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     const SOON: i64 = 60_000;
+
     let clock = expect_context::<Stream>().clock;
     let level = Memo::new(move |_| {
         if moment.0 - clock.now() < SOON {
@@ -144,10 +148,12 @@ pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
             let code = part.to_owned();
             return view! { <code>{code}</code> }.into_any();
         }
+
         let render = |part| match part {
             TextPart::Text(text) => str::to_owned(text).into_any(),
             TextPart::Timestamp(timestamp) => moment(Timestamp(timestamp)),
         };
+
         split_timestamps(part)
             .into_iter()
             .map(render)
@@ -189,8 +195,10 @@ pub(crate) fn highlight_class(
         let now = browser_time_ms();
         before.map_or_else(|| Highlight::new(now), |highlight| highlight.changed(now))
     });
+
     // Notify only for new highlights.
     let count = Memo::new(move |_| highlight.read().count);
+
     // Two classes with the same animation alternate, so that each change restarts it.
     move || match count.get() {
         0 => "",
@@ -207,6 +215,7 @@ pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -
     let text =
         move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
     let line = move || values.with(|values| polyline_points(values, WIDTH, HEIGHT));
+
     let area = move || {
         let line = line();
         if line.is_empty() {
@@ -215,6 +224,7 @@ pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -
             format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}")
         }
     };
+
     view! {
         <svg class="sparkline" viewBox="0 0 72 18" width="72" height="18" role="img" aria-label=text preserveAspectRatio="none">
             <polygon points=area></polygon>

@@ -14,6 +14,7 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     let tail = tail.to_owned();
     let end = end.to_owned();
     let end = (!end.is_empty()).then(|| view! { <span class="path-end">{end}</span> });
+
     view! {
         <span class="path" title=path.to_owned()>
             <span class="path-head">{head}</span>
@@ -26,6 +27,7 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
 /// The last segment, truncated at the start.
 pub(crate) fn path_suffix(path: &str) -> String {
     const MAX_CHARS: usize = 40;
+
     let name = path
         .rsplit('/')
         .next()
@@ -41,6 +43,7 @@ pub(crate) fn name_text(name: &str) -> impl IntoView + use<> {
     let (head, tail) = split_name(name);
     let head = head.to_owned();
     let tail = tail.to_owned();
+
     view! {
         <span class="path name" title=name.to_owned()>
             <span class="path-head">{head}</span>
@@ -53,10 +56,12 @@ pub(crate) fn name_text(name: &str) -> impl IntoView + use<> {
 pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let parents = ancestors(path);
+
     let link = move |ancestor: String, name: String| {
         let href = router.live_href(Page::Tree(Some(ancestor.clone())));
         view! { <a class="crumb" href=href title=format!("{ancestor} in the tree")>{name}</a> }
     };
+
     let mut parts = Vec::new();
     for ancestor in parents.into_iter().chain([path.to_owned()]) {
         let name = ancestor.rsplit('/').next().unwrap_or_default().to_owned();
@@ -64,6 +69,7 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
         if is_root && path != "/" {
             continue;
         }
+
         let (slash, name) = if is_root {
             ("", ancestor.clone())
         } else {
@@ -71,6 +77,7 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
         };
         parts.push(view! { <span class="crumb-slash">{slash}</span> {link(ancestor, name)} });
     }
+
     view! {
         <span class="crumbs mono">
             {parts} <CopyButton value=path.to_owned() what="path"/>

@@ -117,6 +117,7 @@ pub(crate) fn skeleton(rows: usize) -> AnyView {
         let class = ["bone wide", "bone", "bone narrow"][index % 3];
         view! { <div class="skeleton-row"><span class=class></span><span class="bone narrow"></span></div> }
     };
+
     view! {
         <div class="skeleton" aria-busy="true" aria-label="Loading" role="status">
             {(0..rows).map(row).collect_view()}
@@ -150,6 +151,7 @@ pub(crate) fn loading_state_of(
         if let Some(error) = refusal() {
             return error_state("This view is not available", error);
         }
+
         match cluster.status.get() {
             ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
             ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
@@ -170,6 +172,7 @@ fn scan_progress(read: u64, expected: u64) -> AnyView {
     } else {
         (read as f64 / expected as f64).min(1.0) * 100.0
     };
+
     view! {
         <div class="empty" data-testid="scanning">
             {sized_icon(Icon::SEARCH, "28")}

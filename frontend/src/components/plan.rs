@@ -21,6 +21,7 @@ pub(crate) fn identity_table(
     before_title: &'static str,
 ) -> impl IntoView + use<> {
     type Field = (&'static str, fn(&ExpectedZnode) -> String);
+
     let fields: [Field; 5] = [
         ("path", |znode| znode.path.to_string()),
         ("session", |znode| {
@@ -32,10 +33,12 @@ pub(crate) fn identity_table(
         ("version", |znode| znode.version.to_string()),
         ("data", |znode| or_unknown(znode.identity.clone())),
     ];
+
     let row = |(name, read): Field| {
         let before = read(seen);
         let after = now.map(read);
         let differs = after.as_ref().is_some_and(|after| *after != before);
+
         view! {
             <tr class:differs=differs>
                 <th scope="row">{name}</th>
@@ -44,12 +47,14 @@ pub(crate) fn identity_table(
             </tr>
         }
     };
+
     let has_data = seen.identity.is_some() || now.is_some_and(|now| now.identity.is_some());
     let fields = fields
         .into_iter()
         .filter(|(name, _)| has_data || *name != "data");
     let rows: Vec<_> = fields.map(row).collect();
     let created = seen.created;
+
     view! {
         <table class="identities mono">
             <thead>
@@ -106,6 +111,7 @@ pub(crate) fn warning_list(warnings: &[PlanMessage]) -> impl IntoView + use<> {
         };
         view! { <li data-code=message.code.clone()>{level_mark(Level::Warn)} <span>{text}</span></li> }
     };
+
     (!warnings.is_empty()).then(|| {
         let rows = warnings.iter().map(row).collect_view();
         dialog_section(
@@ -127,11 +133,13 @@ pub(crate) fn result_panel(
         Outcome::Refused => (Level::Warn, "Refused. Nothing was changed.".into_any()),
         Outcome::Unknown => (Level::Critical, "Result unknown".into_any()),
     };
+
     let body = match (&result.refusal, result.outcome) {
         (Some(refusal), _) => Some(refusal.detail.clone()),
         (None, Outcome::Unknown) => Some(text::OUTCOME_UNKNOWN_BODY.to_owned()),
         (None, _) => None,
     };
+
     let gone = result.gone.map(|gone| {
         let text = if gone {
             "The holder has released the lock."
@@ -140,17 +148,20 @@ pub(crate) fn result_panel(
         };
         view! { <p data-testid="plan-gone" data-gone=gone.to_string()>{text}</p> }
     });
+
     let created = result.created.clone().map(|path| {
         let target = path.to_string();
         let href = router.href(Page::Tree(Some(target.clone())));
         view! { <dt>"New znode"</dt><dd class="mono"><a class="link" href=href>{target}</a></dd> }
     });
+
     let label = match level {
         Level::Ok => view! { <span class="mark done">{icon(Icon::CHECK)}</span> }.into_any(),
         level => level_mark(level).into_any(),
     };
     let entry = router.href(Page::Audit(Some(result.audit_id.clone())));
     let json = serde_json::to_string_pretty(result).unwrap_or_default();
+
     view! {
         <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=json_name(&result.outcome) role="status">
             <p class="outcome-title">{label} <span class="strong">{title}</span></p>
@@ -183,20 +194,24 @@ pub(crate) fn znode_table(
             let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
             let new_keys: HashSet<_> = now.iter().map(key).collect();
             let old_keys: HashSet<_> = old.iter().map(key).collect();
+
             let old = old.iter().map(|znode| {
                 (
                     znode.clone(),
                     (!new_keys.contains(&key(znode))).then_some("deleted"),
                 )
             });
+
             let new = now.iter().filter(|znode| !old_keys.contains(&key(znode)));
             old.chain(new.map(|znode| (znode.clone(), Some("new"))))
                 .collect()
         }
     };
+
     // Differences first.
     rows.sort_by_key(|(_, change)| change.is_none());
     let count = rows.len();
+
     let row = |(znode, change): &(ExpectedZnode, Option<&'static str>)| {
         let created = znode.created;
         view! {
@@ -213,6 +228,7 @@ pub(crate) fn znode_table(
         }
         .into_any()
     };
+
     let (rows, more) = collapsible_rows(rows, row);
     view! {
         <table class="identities several mono" aria-label=text::many(count as u64, "znode", "znodes")>
@@ -240,6 +256,7 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
         }
         .into_any()
     };
+
     let (rows, more) = collapsible_rows(excluded.to_vec(), row);
     (!excluded.is_empty()).then(|| {
         dialog_section(
@@ -260,6 +277,7 @@ fn collapsible_rows<T: Clone + Send + 'static>(
         let count = if open.get() { usize::MAX } else { INITIAL_ROWS };
         items.iter().take(count).map(row).collect_view()
     });
+
     let more = dynamic(move || {
         (!open.get()).then(|| {
             view! {

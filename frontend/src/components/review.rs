@@ -36,6 +36,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let waits_for_holder = matches!(review.action, Action::Revoke(_));
     let review = StoredValue::new(review);
     let close = move || reviews.open.set(None);
+
     // Keep the dialog open while the result is unknown.
     let dismiss = move || {
         if !matches!(
@@ -59,6 +60,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             stage.set(Stage::Ready(plan));
             return;
         }
+
         fields.confirmation.set(String::new());
         match stage.get_untracked() {
             Stage::Changed(_, Ok(new)) => stage.set(Stage::Ready(new)),
@@ -71,6 +73,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             _ => {}
         }
     };
+
     // Opens the review of an alternative to the refused action.
     let alternative = move || match review.get_value() {
         Review {
@@ -83,6 +86,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
                 force: true,
                 ..action
             });
+
             reviews.open.set(Some(Review {
                 cluster,
                 subject,
@@ -102,6 +106,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
                 action: BulkAction::Delete {},
                 select,
             };
+
             after_dialog_closes(move || {
                 bulk_jobs.review(BulkReview {
                     cluster,
@@ -112,11 +117,13 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         }
         _ => {}
     };
+
     let undo = move |audit_id: String| {
         let Review {
             cluster, subject, ..
         } = review.get_value();
         close();
+
         let restore = Review {
             cluster,
             subject,
@@ -125,6 +132,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         };
         after_dialog_closes(move || reviews.open.set(Some(restore)));
     };
+
     let send = move || reviews.execute(review.get_value(), stage, fields.request(key.get_value()));
 
     let shown_plan = Memo::new(move |_| match &*stage.read() {
@@ -133,6 +141,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     });
     let gone = Memo::new(move |_| matches!(*stage.read(), Stage::Gone(_)));
     let changed = Memo::new(move |_| matches!(*stage.read(), Stage::Changed(..)) || gone.get());
+
     let disabled_reason = move || {
         if changed.get() {
             return Some("Review the change first.".to_owned());
@@ -140,6 +149,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         let Stage::Ready(plan) = stage.get() else {
             return Some(String::new());
         };
+
         cluster
             .disabled_reason
             .get()
@@ -151,6 +161,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
                 }
             })
     };
+
     let needs_approval = Memo::new(move |_| {
         shown_plan
             .read()
@@ -158,6 +169,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             .is_some_and(|plan| plan.requirements.approvals > 0)
             && approval_state() != Some(ApprovalState::Approved)
     });
+
     let form = ConfirmForm {
         testid_prefix: "plan",
         fields,
@@ -185,6 +197,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         execute: Callback::new(move |()| send()),
         cancel: Callback::new(move |()| close()),
     };
+
     let approval_note = move || {
         (needs_approval.get() && approval.with(Option::is_none)).then(|| {
             view! {
@@ -204,10 +217,12 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             gone,
         ))
     };
+
     let waiting_for_holder = move || {
         (waits_for_holder && matches!(*stage.read(), Stage::Working(_)))
             .then(|| view! { <p class="soft" role="status">{text::WAITING_FOR_HOLDER}</p> })
     };
+
     let body = move || {
         has_plan.get().then(|| {
             view! {
@@ -221,6 +236,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             }
         })
     };
+
     // The live view tells who holds the lock now.
     let result_text = move || {
         review.with_value(|review| {
@@ -233,13 +249,16 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             })
         })
     };
+
     let close_button = NodeRef::new();
     focus_without_scrolling(close_button);
+
     let result = move || {
         let stage = stage.read();
         let Stage::Finished(result) = &*stage else {
             return None;
         };
+
         let can_undo = matches!(action, "delete" | "delete_tree" | "set_data")
             && result.outcome == Outcome::Done;
         let audit_id = result.audit_id.clone();
@@ -255,6 +274,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             </div>
         })
     };
+
     let content = view! {
         <div class="sheet-body" class:changed=changed data-action=action>
             {review_head(title, &path, close)}
@@ -283,6 +303,7 @@ fn problem(
             button,
         )
     };
+
     let banner = match stage {
         Stage::Planning | Stage::Ready(_) | Stage::Working(_) | Stage::Finished(_) => return None,
         Stage::Gone(_) => changed(text::GONE_BODY, again("Review again")),
@@ -299,6 +320,7 @@ fn problem(
                 _ => None,
             };
             let buttons = view! { {again("Review again")} {alternative} }.into_any();
+
             problem_banner(
                 Level::Warn,
                 "plan-refused",

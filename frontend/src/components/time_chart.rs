@@ -34,6 +34,7 @@ pub(crate) fn time_chart(
     let gap = |(left, right): (f64, f64)| {
         view! { <rect x=percent(left) width=percent(right - left) height="100%" fill=format!("url(#{HATCH})")></rect> }
     };
+
     view! {
         <svg class="time-chart" aria-hidden="true">
             {dynamic(move || gaps().into_iter().map(gap).collect_view())}
@@ -74,6 +75,7 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static, count: i
     let label = |(position, label): (f64, String)| {
         view! { <text x=percent(position) y="12" text-anchor="middle">{label}</text> }
     };
+
     let labels = move || {
         let range = range();
         range

@@ -54,6 +54,7 @@ impl ListHandle {
             let visible = self.range.get_untracked();
             let now = browser_time_ms();
             let tick = ticks.get();
+
             keys.with(|keys| {
                 StableOrder::next(
                     before,
@@ -68,6 +69,7 @@ impl ListHandle {
                 )
             })
         });
+
         Effect::new(move || {
             // Run again even if the order did not change.
             ticks.track();
@@ -84,6 +86,7 @@ impl ListHandle {
                 None => {}
             }
         });
+
         order
     }
 
@@ -91,6 +94,7 @@ impl ListHandle {
         let Some(element) = self.container.try_get_untracked().flatten() else {
             return;
         };
+
         let height = f64::from(element.client_height());
         if let Some(top) = scroll_to(
             index,
@@ -152,6 +156,7 @@ fn scroll_container(
     let row =
         Memo::new(move |_| ROW_HEIGHTS[usize::from(size.get().0 < NARROW_WIDTH && !kind.one_line)]);
     Effect::new(move || handle.row.set(row.get()));
+
     let range = Memo::new(move |_| visible(count.get(), row.get(), top.get(), size.get().1));
     Effect::new(move || handle.range.set(range.get()));
     observe_size(handle.container, size);
@@ -161,12 +166,14 @@ fn scroll_container(
             top.set(f64::from(element.scroll_top()));
         }
     };
+
     let focus_left = move |event: web_sys::FocusEvent| {
         // The list may lose the focus after it was removed.
         if !is_inside(handle.container, event.related_target()) {
             let _ = paused.try_set(false);
         }
     };
+
     view! {
         <div
             class=format!("rows {}", kind.class)
@@ -214,6 +221,7 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
     let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
     Effect::new(move || {
         let Some(element) = element.get() else { return };
+
         let measured = element.clone();
         let measure = move || {
             let now = (
@@ -225,6 +233,7 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
             }
         };
+
         measure();
         let changed = Closure::<dyn FnMut()>::new(measure);
         if let Ok(resize_observer) = web_sys::ResizeObserver::new(changed.as_ref().unchecked_ref())
@@ -233,6 +242,7 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
             observer.set_value(Some((resize_observer, changed)));
         }
     });
+
     on_cleanup(move || {
         let _ = observer.try_update_value(|observer| {
             if let Some((resize_observer, changed)) = observer.take() {

@@ -118,6 +118,7 @@ fn text_format(text: &str) -> DataFormat {
             .filter(|(_, value)| value.is_empty() || value.starts_with(' '));
         line.starts_with("- ") || key.is_some_and(|(key, _)| !key.contains(' '))
     };
+
     let mut entries = trimmed
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
@@ -137,12 +138,14 @@ fn hex(data: &[u8], max: usize) -> String {
         if text.len() > max {
             break;
         }
+
         let digits = |bytes: &[u8]| {
             bytes
                 .iter()
                 .map(|byte| format!("{byte:02x} "))
                 .collect::<String>()
         };
+
         let (left, right) = line.split_at(line.len().min(8));
         text.push_str(&format!(
             "{:06x}  {:24} {:24} ",
@@ -157,8 +160,10 @@ fn hex(data: &[u8], max: usize) -> String {
                 '·'
             }
         }));
+
         text.push('\n');
     }
+
     text
 }
 
@@ -236,6 +241,7 @@ mod tests {
         };
         assert_eq!(data.render(DataFormat::Text, usize::MAX), "éééé");
         assert!(!stored(&text.as_bytes()[..9]).is_printable());
+
         assert_eq!(
             data.render(DataFormat::Text, 2),
             "éé",

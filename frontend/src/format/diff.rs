@@ -28,12 +28,14 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     let before = split_lines(before);
     let after = split_lines(after);
     let mut lines = Vec::new();
+
     let mut push = |kind, range: &[Line]| {
         lines.extend(range.iter().map(|line| DiffLine {
             kind,
             text: line.display(),
         }));
     };
+
     let mut next_before = 0;
     let mut next_after = 0;
     for (same_before, same_after) in common_lines(&before, &after) {
@@ -43,6 +45,7 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
         next_before = same_before + 1;
         next_after = same_after + 1;
     }
+
     push(DiffKind::Removed, &before[next_before..]);
     push(DiffKind::Added, &after[next_after..]);
     lines
@@ -121,6 +124,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
             theirs: text(1),
             yours: text(2),
         };
+
         match regions
             .last_mut()
             .filter(|last| last.changed_by() == region.changed_by())
@@ -133,6 +137,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
             None => regions.push(region),
         }
     };
+
     let mut next = [0; 3];
     for line in in_all {
         if line != next {
@@ -141,6 +146,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
         next = line.map(|index| index + 1);
         push(line, next);
     }
+
     let end = [original.len(), theirs.len(), yours.len()];
     if next != end {
         push(next, end);
@@ -165,11 +171,13 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
             };
             pairs.extend(removed.zip(added).filter(is_replaced));
         }
+
         pairs.push((in_before, in_after));
         next_before = in_before + 1;
         next_after = in_after + 1;
     }
     pairs.pop();
+
     pairs
 }
 
@@ -195,6 +203,7 @@ impl Line<'_> {
         } else {
             self.text.trim_end_matches('\n')
         };
+
         format!(
             "{}{}",
             "  ".repeat(self.depth.min(MAX_INDENTATION)),
@@ -218,6 +227,7 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
     let mut lines = Vec::new();
     let mut start = 0;
     let mut depth = 0_usize;
+
     let mut end_line = |end: usize, depth: usize| {
         if start < end {
             lines.push(Line {
@@ -227,6 +237,7 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
             start = end;
         }
     };
+
     let mut in_string = false;
     let mut escaped = false;
     for (index, character) in text.bytes().enumerate() {
@@ -235,6 +246,7 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
             escaped = character == b'\\' && !escaped;
             continue;
         }
+
         match character {
             b'"' => in_string = true,
             b',' => end_line(index + 1, depth),
@@ -250,6 +262,7 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
         }
     }
     end_line(text.len(), depth);
+
     lines
 }
 
@@ -275,6 +288,7 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     let between = between.map(|(in_before, in_after)| (start + in_before, start + in_after));
     let before_end = start + before.len();
     let after_end = start + after.len();
+
     (0..start)
         .map(|line| (line, line))
         .chain(between)
@@ -295,17 +309,21 @@ fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> 
                     .get(line)
                     .is_some_and(|before| after.get(line + edits - 2 * removed) == Some(before))
             };
+
             while same(line) {
                 line += 1;
             }
+
             row.push(line);
             if line >= before.len() && line + edits - 2 * removed >= after.len() {
                 reached.push(row);
                 return trace_back(&reached, removed);
             }
         }
+
         reached.push(row);
     }
+
     Vec::new()
 }
 
@@ -332,6 +350,7 @@ fn trace_back(reached: &[Vec<usize>], mut removed: usize) -> Vec<(usize, usize)>
         }
     }
     common.reverse();
+
     common
 }
 
@@ -348,6 +367,7 @@ mod tests {
             DiffKind::Removed => '-',
             DiffKind::Added => '+',
         };
+
         let lines = diff_lines(before, after);
         lines
             .iter()
@@ -401,6 +421,7 @@ mod tests {
     #[test]
     fn deeply_nested_json_is_compared() {
         const LEVELS: usize = 100_000;
+
         let nested = |inner: &str| format!("{{{}{inner}{}", "[".repeat(LEVELS), "]".repeat(LEVELS));
         let lines = diff_lines(&nested("1"), &nested("2"));
         assert_eq!(
@@ -420,6 +441,7 @@ mod tests {
                 .map(|line| format!("{line}\n"))
                 .collect::<String>()
         };
+
         let lines = diff_lines(&text(0), &text(50_000));
         assert_eq!(
             (lines.len(), lines[0].kind, lines[50_000].kind),
@@ -436,6 +458,7 @@ mod tests {
             merged(original, &theirs, &yours),
             Some(theirs.replace("3000", "5000"))
         );
+
         assert_eq!(
             merged(original, &theirs, &original.replace("200", "100")),
             None

@@ -65,6 +65,7 @@ impl Draft {
                 } else {
                     self.text.clone()
                 };
+
                 Some(
                     if has_bom {
                         format!("{BOM}{text}")
@@ -118,6 +119,7 @@ impl Merge {
             let regions = merge_lines(&original.text, &theirs.text, &yours.text);
             return Some(Self { encoding, regions });
         }
+
         // Binary data cannot be merged by line.
         let whole = |draft: &Draft| {
             let data = draft.data()?;
@@ -126,11 +128,13 @@ impl Merge {
                 text: STANDARD.encode(data),
             })
         };
+
         let region = MergeRegion {
             original: whole(original)?,
             theirs: whole(theirs)?,
             yours: whole(yours)?,
         };
+
         Some(Self {
             encoding: Encoding::Base64,
             regions: vec![region],
@@ -161,6 +165,7 @@ mod tests {
         ]);
         let text = prop::collection::vec(text, 0..8).prop_map(|parts| parts.concat().into_bytes());
         let lines = prop::collection::vec("[a-z\u{e9}]{0,3}\r\n", 0..8);
+
         prop_oneof![
             any::<Vec<u8>>(),
             text,
@@ -183,6 +188,7 @@ mod tests {
         for text in ["", "a", "a\n", "a\r\nb\r\n", "\u{feff}a", "\tb\u{fc}ro"] {
             assert!(Draft::new(text.as_bytes()).is_text(), "{text:?}");
         }
+
         let gzip = [0x1f, 0x8b, 8, 0];
         for data in [
             &gzip[..],
@@ -194,6 +200,7 @@ mod tests {
         ] {
             assert!(!Draft::new(data).is_text(), "{data:?}");
         }
+
         assert_eq!(
             Draft {
                 text: "Y W\nI=".to_owned(),
@@ -202,6 +209,7 @@ mod tests {
             .data(),
             Some(b"ab".to_vec())
         );
+
         assert_eq!(
             Draft {
                 text: "?".to_owned(),
@@ -241,6 +249,7 @@ mod tests {
             ["a\nb\nc", "a\nB\nc", "a\nx\nC"].map(|text| Draft::new(text.as_bytes()));
         let merge = Merge::new(&original, &theirs, &yours).unwrap();
         assert_eq!(merge.result(|_| None), None);
+
         let result = |draft: Option<Draft>| draft.map(|draft| draft.text);
         assert_eq!(
             result(merge.result(|region| Some(region.yours.clone()))).as_deref(),

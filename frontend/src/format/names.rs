@@ -59,6 +59,7 @@ pub fn member_name(member: &Member) -> String {
     } else {
         "owner unknown"
     };
+
     client_name(
         member.identity.as_deref(),
         member.client.as_ref(),
@@ -124,6 +125,7 @@ pub fn browser_name(agent: &str) -> String {
         let major: String = version.chars().take_while(char::is_ascii_digit).collect();
         Some(format!("{name} {major}"))
     });
+
     let system = SYSTEMS
         .iter()
         .find(|(token, _)| agent.contains(token))
@@ -179,6 +181,7 @@ mod tests {
         );
         assert_eq!(split_path("/jobs"), ("", "/jobs", ""));
         assert_eq!(split_path("/"), ("", "/", ""));
+
         assert_eq!(
             split_path("/app/locks/billing/_c_9c440514-d9ad-lock-0000000041"),
             (

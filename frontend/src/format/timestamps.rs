@@ -30,6 +30,7 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
             None => from = end,
         }
     }
+
     parts.push(TextPart::Text(rest));
     parts.retain(|part| *part != TextPart::Text(""));
     parts

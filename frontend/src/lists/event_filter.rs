@@ -54,6 +54,7 @@ impl EventFilter {
                 Some(_) | None => filter.words.push(term.to_lowercase()),
             }
         }
+
         filter
     }
 
@@ -61,6 +62,7 @@ impl EventFilter {
         if event.kind == EventKind::Gap {
             return true;
         }
+
         let path = event.path.clone().unwrap_or_else(ZnodePath::root);
         let note = event.note.as_deref().unwrap_or_default();
         let contains = |word: &String| {

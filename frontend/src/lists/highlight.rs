@@ -39,6 +39,7 @@ mod tests {
         let first = Highlight::new(start - MIN_QUIET_MS).changed(start);
         assert_eq!(first.count, 1);
         assert_eq!(Highlight::new(start).changed(start + 1).count, 0);
+
         let again = (1..100).fold(first, |highlight, step| {
             highlight.changed(start + step * (MIN_QUIET_MS - 1))
         });

@@ -47,6 +47,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             now,
             tick,
         } = input;
+
         let finished = |keys, last_change| Self {
             keys,
             next_update_ms: None,
@@ -54,13 +55,16 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             target: None,
             last_change,
         };
+
         let Some(before) = before else {
             return finished(new_keys.to_vec(), (0, tick));
         };
+
         let keys = merge_order(&before.keys, new_keys);
         if paused || keys == new_keys {
             return finished(keys, before.last_change);
         }
+
         let target = before
             .target
             .as_ref()
@@ -81,6 +85,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
                 ..finished(keys, before.last_change)
             };
         }
+
         let target = target.unwrap_or_else(|| new_keys.to_vec());
         let keys = step_towards(&keys, &target, visible);
         if keys == target {
@@ -91,6 +96,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
                 ..finished(keys, (now, tick))
             };
         }
+
         Self {
             next_update_ms: Some(0),
             target: Some(target),
@@ -127,6 +133,7 @@ fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<
     let enter = visible
         .clone()
         .filter(|index| !visible_now.contains(&target[*index]));
+
     let leave: HashMap<&K, usize> = target
         .iter()
         .enumerate()
@@ -169,6 +176,7 @@ mod tests {
             (first.keys.as_slice(), first.next_update_ms),
             (&[2, 1][..], None)
         );
+
         let other = Order::next(
             Some(&first),
             OrderInput {
@@ -188,11 +196,13 @@ mod tests {
             (second.keys.as_slice(), second.next_update_ms),
             (&[3, 1, 2][..], None)
         );
+
         let third = Order::next(Some(&second), input(&[4, 1, 2, 3], 6_400));
         assert_eq!(
             (third.keys.as_slice(), third.next_update_ms),
             (&[3, 1, 2, 4][..], Some(600))
         );
+
         let fourth = Order::next(Some(&third), input(&[4, 1, 2, 3], 7_000));
         assert_eq!(
             (fourth.keys.as_slice(), fourth.next_update_ms),
@@ -236,6 +246,7 @@ mod tests {
                     ..input(&target, 5_000)
                 },
             );
+
             // Content that arrives before the next tick brings no more rows.
             let again = Order::next(
                 Some(&order),
@@ -248,6 +259,7 @@ mod tests {
                 (&again.keys, again.next_update_ms),
                 (&order.keys, order.next_update_ms.map(|_| 0))
             );
+
             let entered = order.keys[..10]
                 .iter()
                 .filter(|key| !before.contains(key))
@@ -256,15 +268,18 @@ mod tests {
                 entered <= MAX_ENTERING_ROWS,
                 "{entered} rows entered at once"
             );
+
             let mut sorted = order.keys.clone();
             sorted.sort_unstable();
             assert_eq!(sorted, new_keys, "no row is lost or duplicated");
+
             if order.next_update_ms.is_none() {
                 assert_eq!((order.keys.as_slice(), tick), (target.as_slice(), 3));
                 return;
             }
             assert_eq!(order.next_update_ms, Some(0));
         }
+
         panic!("the reordering does not end: {:?}", order.keys);
     }
 
@@ -285,11 +300,13 @@ mod tests {
                 },
             );
         }
+
         let target: Vec<u32> = (0..40).rev().chain(60..70).collect();
         assert_eq!(
             (order.keys.as_slice(), order.next_update_ms),
             (target.as_slice(), Some(REORDER_INTERVAL_MS))
         );
+
         assert_eq!(
             Order::next(Some(&order), input(&later, 6_050)).next_update_ms,
             Some(0)

@@ -115,6 +115,7 @@ impl TreeRows {
         let Some(directory) = self.directories.get(path) else {
             return;
         };
+
         let total = directory.total.max(directory.start + directory.names.len());
         let mut open_children: Vec<(usize, String)> = Vec::new();
         let prefix = if path == "/" {
@@ -122,6 +123,7 @@ impl TreeRows {
         } else {
             format!("{path}/")
         };
+
         for (child, _) in self.directories.range(prefix.clone()..) {
             let Some(name) = child.strip_prefix(&prefix) else {
                 break;
@@ -129,11 +131,13 @@ impl TreeRows {
             if name.is_empty() || name.contains('/') {
                 continue;
             }
+
             // Open directories outside the loaded part have no position. They return when it is loaded.
             if let Some(index) = directory.names.iter().position(|loaded| loaded == name) {
                 open_children.push((directory.start + index, child.clone()));
             }
         }
+
         open_children.sort();
         let mut from = 0;
         for (index, child) in open_children {
@@ -141,6 +145,7 @@ impl TreeRows {
             self.append_children(&child, depth + 1);
             from = index + 1;
         }
+
         self.push(path, depth, from, total - from, total);
     }
 
@@ -178,6 +183,7 @@ impl TreeRows {
                 .get(index.checked_sub(directory.start)?)
                 .cloned()
         };
+
         let name = self.directories.get(&run.parent).and_then(loaded);
         Row {
             parent: run.parent.clone(),
@@ -193,6 +199,7 @@ impl TreeRows {
         if path == "/" {
             return Some(0);
         }
+
         let parent = parent_path(path)?;
         let directory = self.directories.get(parent)?;
         let name = &path[parent.len() + usize::from(parent != "/")..];
@@ -200,6 +207,7 @@ impl TreeRows {
         let index = directory.start + loaded;
         let has_child =
             |run: &&Run| run.parent == parent && (run.from..run.from + run.length).contains(&index);
+
         self.runs
             .iter()
             .find(has_child)
@@ -218,6 +226,7 @@ impl TreeRows {
                 .or_insert_with(|| part.clone());
             *merged = merged.start.min(part.start)..merged.end.max(part.end);
         }
+
         shown
     }
 }
@@ -232,10 +241,12 @@ pub fn next_window_start(
     if total <= limit && start == 0 {
         return None;
     }
+
     let end = (start + limit).min(total);
     if shown.start >= start && shown.end.min(total) <= end {
         return None;
     }
+
     let middle = (shown.start + shown.end) / 2;
     Some(
         middle
@@ -288,6 +299,7 @@ mod tests {
                 None
             ]
         );
+
         let last: Vec<_> = paths(&tree, 1003..1006);
         assert_eq!(
             last,

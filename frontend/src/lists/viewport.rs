@@ -9,8 +9,10 @@ pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<us
     if count == 0 || row_height <= 0.0 {
         return 0..0;
     }
+
     let first = (top.max(0.0) / row_height).floor() as usize;
     let shown = (height.max(0.0) / row_height).ceil() as usize + 1;
+
     // If the list has become shorter, show its end until the browser scrolls.
     let first = first.min(count.saturating_sub(1));
     let end = first

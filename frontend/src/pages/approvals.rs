@@ -49,6 +49,7 @@ pub(crate) fn Approvals() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let router = expect_context::<Router>();
     let requests = Memo::new(move |_| user.approvals());
+
     // Render each card only once, to keep the user's input.
     let all = move || requests.get().and_then(Result::ok).into_iter().flatten();
     let ids = move |group: Group| {
@@ -60,6 +61,7 @@ pub(crate) fn Approvals() -> impl IntoView {
                 .collect::<Vec<_>>()
         })
     };
+
     let selected_id = Memo::new(move |_| router.query("id"));
     let request_card = move |id: String| {
         let own_id = id.clone();
@@ -67,6 +69,7 @@ pub(crate) fn Approvals() -> impl IntoView {
         let is_selected = Memo::new(move |_| selected_id.with(|selected_id| *selected_id == id));
         untrack(|| card(request, is_selected))
     };
+
     let list = move |(group, title): (Group, &'static str)| {
         let ids = ids(group);
         view! {
@@ -76,11 +79,13 @@ pub(crate) fn Approvals() -> impl IntoView {
             </section>
         }
     };
+
     // Redraw the list only when its state changes, not for each request.
     let is_empty = Memo::new(move |_| match requests.get()? {
         Ok(requests) => Some(Ok(requests.is_empty())),
         Err(error) => Some(Err(error.message())),
     });
+
     let body = move || match is_empty.get() {
         None => skeleton(4),
         Some(Err(error)) => error_state("Could not load the requests", error),
@@ -91,6 +96,7 @@ pub(crate) fn Approvals() -> impl IntoView {
         ),
         Some(Ok(false)) => Group::ALL.map(list).into_any(),
     };
+
     view! {
         <section class="page scrolls" aria-label="Approvals" data-testid="approvals-page">
             <header class="page-head"><h1>"Approvals"</h1></header>
@@ -111,12 +117,14 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
             card.scroll_into_view();
         }
     });
+
     let state = move || {
         request
             .read()
             .as_ref()
             .map_or(ApprovalState::Waiting, |request| request.state)
     };
+
     let action = original.plan.action.name();
     let subject = original.plan.subject.to_string();
     let page = match &original.plan.action {
@@ -207,21 +215,25 @@ fn current_state(
         .take(MAX_ZNODES)
         .map(|identity| znode_comparison(&original.cluster, identity, refresh))
         .collect_view();
+
     // The server checks the others.
     let rest = u32::try_from(znodes.len().saturating_sub(MAX_ZNODES)).unwrap_or(u32::MAX);
     let rest = (rest > 0).then(|| view! { <p class="quiet">{text::and_more(rest)}</p> });
+
     let changed = Memo::new(move |_| {
         request
             .read()
             .as_ref()
             .is_some_and(|request| request.changed)
     });
+
     let summary = move || {
         let (level, text) = if changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
         } else {
             (Level::Ok, "Unchanged since the request")
         };
+
         view! {
             <p class=format!("request-now {}", level_class(level)) data-testid="approval-now" data-changed=changed.get().to_string()>
                 {level_mark(level)} <span>{text}</span>
@@ -239,11 +251,13 @@ fn znode_comparison(
     let cluster = cluster.to_owned();
     let path = original.path.clone();
     let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
+
     let stat = Memo::new(move |_| {
         view.read(|node: &Option<Box<Node>>| {
             node.as_ref().map(|node| (node.stat, node.path.clone()))
         })
     });
+
     let changes = change_count(move || stat.with(|_| ()));
     Effect::new(move || {
         // The first change is the initial content.
@@ -251,6 +265,7 @@ fn znode_comparison(
             on_change();
         }
     });
+
     let before = original.clone();
     let table = move || {
         let now = stat.get().flatten().map(|(stat, path)| ExpectedZnode {
@@ -262,11 +277,13 @@ fn znode_comparison(
             // The version identifies the data.
             identity: None,
         });
+
         let gone = stat.get() == Some(None);
         let seen = ExpectedZnode {
             identity: None,
             ..before.clone()
         };
+
         view! {
             {identity_table(&seen, now.as_ref(), "When requested")}
             {gone.then(|| view! { <p class="request-now warn">{level_mark(Level::Warn)} <span>"This znode was deleted."</span></p> })}
@@ -278,17 +295,20 @@ fn znode_comparison(
 fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let reviews = expect_context::<Reviews>();
+
     let has_state = move |state| {
         request
             .read()
             .as_ref()
             .is_some_and(|request| request.state == state)
     };
+
     if !user.is_own_request(original) {
         let original = original.clone();
         let is_waiting = move || has_state(ApprovalState::Waiting);
         return when(is_waiting, move || decision_form(&original, request)).into_any();
     }
+
     let label = move || {
         if has_state(ApprovalState::Approved) {
             "Review and execute…"
@@ -296,6 +316,7 @@ fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyV
             "Review…"
         }
     };
+
     let resumed = original.clone();
     view! {
         <div class="sheet-actions">
@@ -322,10 +343,12 @@ fn decision_form(
     let reason = RwSignal::new(String::new());
     let submission = Submission::default();
     let target = StoredValue::new((target.id.clone(), target.plan.digest.clone()));
+
     let not_approver = move || {
         let approver = user.with(|session| session.approver).unwrap_or(false);
         (!approver).then_some("Only administrators and approvers can decide.")
     };
+
     let approve_disabled_reason = move || {
         let changed = request
             .read()
@@ -333,16 +356,19 @@ fn decision_form(
             .is_some_and(|request| request.changed);
         not_approver().or(changed.then_some(text::CHANGED_SINCE_REQUEST))
     };
+
     let reject_disabled_reason = move || {
         not_approver()
             .or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
     };
+
     let send = move |approve: bool| {
         let (id, digest) = target.get_value();
         let body = ApprovalDecision {
             digest,
             reason: reason.get_untracked().trim().to_owned(),
         };
+
         submission.send(async move {
             let response = api::decide(&id, approve, &body).await;
             let decided = response.inspect_err(|_| spawn_local(user.refresh_approvals()))?;
@@ -351,11 +377,13 @@ fn decision_form(
             Ok(())
         });
     };
+
     let button = move |approve: bool, disabled_reason: Signal<Option<&'static str>>| {
         let (class, testid, label) = match approve {
             true => ("button solid", "approval-approve", "Approve"),
             false => ("button", "approval-reject", "Reject"),
         };
+
         view! {
             <span class="action" title=disabled_reason>
                 <button
@@ -371,6 +399,7 @@ fn decision_form(
             </span>
         }
     };
+
     view! {
         <form
             class="sheet-form request-form"

@@ -86,7 +86,9 @@ impl AuditLog {
         // A filter change discards the pending request for older entries, so the first page resets the flag, too.
         self.loading_older &= kind == PageKind::Newest;
         self.error = response.as_ref().err().map(ApiError::message);
+
         let Ok(page) = response else { return };
+
         self.ready = true;
         match (kind, page.next) {
             (PageKind::Older, next) => {
@@ -103,6 +105,7 @@ impl AuditLog {
                                 .iter()
                                 .any(|newer| newer.audit_id == entry.audit_id)
                     });
+
                 let older: Vec<_> = older.collect();
                 // No known entries are left. Continue with the next older page.
                 self.next = if older.is_empty() {
@@ -131,11 +134,13 @@ pub(crate) fn Audit() -> impl IntoView {
     });
     let filters = Memo::new(move |_| query_filters(router));
     let log = RwSignal::new(AuditLog::default());
+
     let load = move |kind: PageKind| {
         let filter = filters.get_untracked();
         let after = (kind == PageKind::Older)
             .then(|| log.read_untracked().next)
             .flatten();
+
         spawn_local(async move {
             let response = api::audit(&filter, after, PAGE_SIZE).await;
             // Ignore responses for other filters.
@@ -152,10 +157,12 @@ pub(crate) fn Audit() -> impl IntoView {
             }
         });
     };
+
     Effect::new(move || {
         filters.track();
         load(PageKind::Initial);
     });
+
     let refresh = move || {
         if !document().hidden() {
             load(if log.read_untracked().ready {
@@ -165,6 +172,7 @@ pub(crate) fn Audit() -> impl IntoView {
             });
         }
     };
+
     scoped_interval(refresh, REFRESH_INTERVAL);
 
     let keys = Memo::new(move |_| {
@@ -174,6 +182,7 @@ pub(crate) fn Audit() -> impl IntoView {
             .map(|entry| entry.seq)
             .collect::<Vec<_>>()
     });
+
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
     let count = Memo::new(move |_| ordered.read().keys.len());
@@ -193,6 +202,7 @@ pub(crate) fn Audit() -> impl IntoView {
     } else {
         "t-audit"
     };
+
     let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
     // Redraw the list only when this changes, not for each entry.
     let state = Memo::new(move |_| {
@@ -201,6 +211,7 @@ pub(crate) fn Audit() -> impl IntoView {
             (is_empty, log.ready, log.error.clone().filter(|_| is_empty))
         })
     });
+
     let list = move || match state.get() {
         (false, ..) => grid(handle, class, "Audit", column_titles(COLUMNS), ordered, row),
         (true, _, Some(reason)) => error_state("Could not load the audit log", reason),
@@ -216,12 +227,14 @@ pub(crate) fn Audit() -> impl IntoView {
             "No entry matches these filters.",
         ),
     };
+
     let error = move || {
         let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()))?;
         Some(
             view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
         )
     };
+
     let list = view! {
         <section class="page" aria-label="Audit" data-testid="audit-page">
             <header class="page-head audit-head">
@@ -247,6 +260,7 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
             .find(|key| *key == filter)
             .unwrap_or_default()
     };
+
     let kinds = move || {
         let filter = router.query("kind");
         let known = text::AUDIT_KINDS.iter().any(|(kind, _)| *kind == filter);
@@ -255,10 +269,12 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
         let all = text::AUDIT_KINDS
             .iter()
             .map(|(kind, label)| ((*kind).to_owned(), (*label).to_owned()));
+
         let option = move |(kind, label): (String, String)| {
             let selected = kind == filter;
             view! { <option value=kind selected=selected>{label}</option> }
         };
+
         let any = (String::new(), "All actions".to_owned());
         std::iter::once(any)
             .chain(other)
@@ -266,6 +282,7 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
             .map(option)
             .collect_view()
     };
+
     let day = move |key: &'static str, label: &'static str| {
         view! {
             <label class="day">
@@ -279,6 +296,7 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
             </label>
         }
     };
+
     let is_current_cluster = move || router.query("scope") == "here";
     let scope = has_several_clusters.then(|| {
         let name = move || router.cluster();
@@ -288,6 +306,7 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
                 {name}</label>
         }
     });
+
     let chips = move || {
         let chip = move |key: &'static str| {
             let value = router.query(key);
@@ -300,12 +319,14 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
                 }
             })
         };
+
         ["who", "path"]
             .map(chip)
             .into_iter()
             .flatten()
             .collect_view()
     };
+
     view! {
         <div class="audit-filters">
             {segmented_control("Result", text::OUTCOMES.to_vec(), outcome, move |key| router.set_query("outcome", key))}
@@ -323,6 +344,7 @@ fn export_links(filters: Memo<String>) -> impl IntoView {
         let href = move || filters.with(|filters| api::audit_export_url(format, filters));
         view! { <a class="segment" href=href download="" data-testid=format!("export-{format}")>{name}</a> }
     };
+
     view! {
         <div class="segments exports" role="group" aria-label="Export" title="Download all entries that match the filters">
             {link("csv", "CSV")} {link("json", "JSON")} {link("ndjson", "NDJSON")}
@@ -338,12 +360,14 @@ fn query_filters(router: Router) -> String {
             text.push_str(&format!("&{key}={}", encode(value, true)));
         }
     };
+
     for key in FILTERS {
         add(key, router.query(key).trim());
     }
     if router.query("scope") == "here" {
         add("cluster", &router.cluster());
     }
+
     // Days are in local time, and the last one is included.
     for (key, days) in [("from", 0), ("to", 1)] {
         add(
@@ -351,6 +375,7 @@ fn query_filters(router: Router) -> String {
             &day_start(&router.query(key), days).unwrap_or_default(),
         );
     }
+
     text
 }
 
@@ -375,10 +400,12 @@ fn row(
     let Some(entry) = log.with_untracked(|log| log.entry(seq).cloned()) else {
         return ().into_any();
     };
+
     let entry = Arc::new(entry);
     let id = StoredValue::new(entry.audit_id.clone());
     let open = move || router.open_beside(Page::Audit(Some(id.get_value())));
     let is_chosen = Memo::new(move |_| *selected.read() == Some(id.get_value()));
+
     view! {
         <div
             {..row_attributes("audit-row", index, open)}

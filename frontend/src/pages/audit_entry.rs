@@ -35,6 +35,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
             let _ = action.try_set(Some(response));
         });
     };
+
     load();
     let refresh = move || {
         let is_over = |action: &AuditAction| {
@@ -43,15 +44,18 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
                 .iter()
                 .any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
         };
+
         if !action.with_untracked(|action| matches!(action, Some(Ok(action)) if is_over(action))) {
             load();
         }
     };
+
     scoped_interval(refresh, REFRESH_INTERVAL);
     let title = move || {
         let title = text::entry_title(action.read().as_ref()?.as_ref().ok()?.lines.last()?);
         Some(escape_invisible(&title))
     };
+
     // Redraw only if something has changed.
     let current = Memo::new(move |_| action.get());
     let body = move || match current.get() {
@@ -59,8 +63,10 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         Some(Err(error)) => error_state("Could not load the audit entry", error.message()),
         Some(Ok(action)) => entry_body(&action).into_any(),
     };
+
     let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };
     let id_with_copy = view! { <span class="mono">{id.clone()} <CopyButton value=id.clone() what="entry ID"/></span> };
+
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="entry-page" data-id=id.clone()>
             {detail_head(title, (), id_with_copy)}
@@ -83,14 +89,17 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
         };
         section("Plan", (), shown)
     });
+
     let snapshots = (!action.snapshots.is_empty()).then(|| {
         let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
         section("Before the action", restore_button(action), snapshots)
     });
+
     let hint =
         view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
     let records =
         view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
+
     view! {
         {action.lines.last().map(facts)}
         {snapshots}
@@ -109,6 +118,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
         .snapshots
         .iter()
         .find(|snapshot| snapshot.stat.owner().is_none())?;
+
     let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
@@ -116,6 +126,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let path = snapshot.path.clone();
     let subject = path.parent().unwrap_or_else(ZnodePath::root);
     let audit_id = entry.audit_id.clone();
+
     let disabled_reason = move || {
         if router.cluster() != entry_cluster {
             return Some(format!(
@@ -124,12 +135,14 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
         }
         cluster.action_disabled_reason(path.as_str(), "restore")
     };
+
     let press = move || {
         let action = Action::Restore(Restore {
             audit_id: audit_id.clone(),
         });
         reviews.start(subject.clone(), action, None);
     };
+
     let button = guarded_button("restore-button", "Restore…", disabled_reason, press);
     Some(
         view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> },
@@ -143,6 +156,7 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
             view! { <dt>{name}</dt><dd class="mono">{escape_invisible(&value)}</dd> }
         })
     };
+
     let user_name = entry.who.clone();
     let filter_link = move || {
         router
@@ -150,11 +164,13 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
             .with("who", &user_name)
             .href()
     };
+
     let cluster = if entry.cluster == "*" {
         "all clusters".to_owned()
     } else {
         entry.cluster.clone()
     };
+
     let identity = entry.identity.map(|identity| {
         let session = identity
             .session
@@ -166,11 +182,13 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
         );
         view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
     });
+
     let detail = entry.detail.as_deref().map(escape_invisible);
     let detail = detail.map(|detail| view! { <dd class="prose">{prose(&detail)}</dd> });
     let reason = entry.reason.clone().map(|reason| {
         view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
     });
+
     view! {
         <dl class="facts entry-facts">
             <dt>"Result"</dt>
@@ -208,6 +226,7 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
         stat.version,
         format_size(u64::try_from(stat.data_length).unwrap_or_default())
     );
+
     // Actions that only replace the ACL store no data.
     let has_data = snapshot.truncated || !data.bytes.is_empty();
     let shown = if snapshot.masked && has_data {
@@ -219,6 +238,7 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
         view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {truncated} }
             .into_any()
     };
+
     view! {
         <div class="image" data-testid="entry-image" data-path=snapshot.path.to_string()>
             <p>{path_links(snapshot.path.as_str())}</p>
@@ -232,6 +252,7 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
 fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
     let outcome = entry.outcome.is_some().then(|| outcome_badge(entry));
     let hash = entry.hash.clone();
+
     view! {
         <li>
             <span class="num quiet">{entry.seq.to_string()}</span>

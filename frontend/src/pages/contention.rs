@@ -84,6 +84,7 @@ impl MapState {
         let Some(range) = untrack(|| self.history.column(self.column_of(&cell)?)) else {
             return;
         };
+
         let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
@@ -112,6 +113,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         router,
         cell: RwSignal::new(None),
     };
+
     let rows = Memo::new(move |_| row_names(summary, history));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
     let class = move || {
@@ -121,11 +123,13 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             "summary o-locks"
         }
     };
+
     // While the page shows the past, the time bar has this control.
     let spans = when(
         move || !router.is_rewound(),
         || option_control("Time axis", SPAN, &CHART_SPANS),
     );
+
     let empty_text = move || {
         let is_lock = history.by.get() == ContentionBy::Lock;
         let text = if is_lock {
@@ -135,11 +139,13 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         };
         is_empty.get().then(|| absence_note(text))
     };
+
     let error = move || {
         history.error.get().map(|error| {
             view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {error}</p> }
         })
     };
+
     view! {
         <section class="section contention" aria-label="Contention" data-testid="contention">
             <header class="section-head bare">
@@ -185,6 +191,7 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
             }
         }
     });
+
     names.into_iter().map(|name| (by, name)).collect()
 }
 
@@ -200,6 +207,7 @@ fn legend(history: History) -> Option<AnyView> {
         .zip(labels)
         .map(entry)
         .collect_view();
+
     let title = format!(
         "Time that clients were blocked, per {}",
         text::round_duration(column_ms)
@@ -214,12 +222,14 @@ fn table_head(history: History) -> AnyView {
         ("o-count right", "Waiting"),
         ("o-time right", "Longest wait"),
     ];
+
     let (name, is_lock) = match history.by.get() {
         ContentionBy::Lock => ("Lock", true),
         ContentionBy::Client => ("Client", false),
         ContentionBy::Session => ("Session", false),
     };
     let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+
     view! {
         <tr>
             <th scope="col" class="o-path">{name}</th>
@@ -237,6 +247,7 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
     let history = map.history;
     let row_name = name.clone();
     let recorded = Memo::new(move |_| history.row(&row_name));
+
     let blocked = move || {
         let is_complete = history
             .map
@@ -247,12 +258,14 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
             None => UNKNOWN.to_owned(),
         }
     };
+
     let target = name.clone();
     let href = move || row_route(map.router, by, &target).href();
     let (mark, state) = (by == ContentionBy::Lock)
         .then(|| lock_state(summary, name.clone()))
         .unzip();
     let chart = row_chart(map, name.clone(), recorded);
+
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
             <td class="o-path mono">
@@ -286,6 +299,7 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
             .find(|lock| lock.path.as_str() == own_path)
             .cloned()
     });
+
     let level = move || {
         let holds = |deadlock: &Deadlock| {
             deadlock
@@ -293,13 +307,16 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
                 .iter()
                 .any(|member| member.holds.as_str() == path)
         };
+
         if summary.read().deadlocks.iter().any(holds) {
             return Level::Critical;
         }
+
         lock.read()
             .as_ref()
             .map_or(Level::Ok, |lock| worst_level(&lock.findings))
     };
+
     let is_idle = Memo::new(move |_| lock.read().as_ref().is_none_or(|lock| lock.blocked == 0));
     // A lock without contenders may not exist any more.
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
@@ -309,6 +326,7 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
         <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.blocked)))}</td>
         <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     };
+
     (
         dynamic(move || level_mark(level())).into_any(),
         cells.into_any(),
@@ -321,6 +339,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     let element = NodeRef::<Div>::new();
     let label = format!("Blocked time of {name}");
     let name = StoredValue::new(name);
+
     let column = Memo::new(move |_| {
         let is_here = |cell: &&Cell| cell.name == *name.read_value();
         map.cell.with(|cell| {
@@ -329,6 +348,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
                 .and_then(|cell| map.column_of(cell))
         })
     });
+
     let shapes = move || {
         let column_ms = history
             .map
@@ -339,6 +359,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
                 .unwrap_or_default()
         })
     };
+
     let marks = move || {
         let axis = history.axis();
         let cell = column.get().and_then(|column| history.column(column));
@@ -348,10 +369,12 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
                 frame((axis.position(cell.from), axis.position(cell.to))),
             )
         });
+
         let moment = history.moment().map(|moment| axis.position(moment));
         let moment = moment.map(|position| ("cursor", frame((position, position))));
         cell.into_iter().chain(moment).collect::<Vec<_>>()
     };
+
     let gaps = move || gap_sides(history.axis(), &history.gaps());
     let select_at_pointer = move |event: &web_sys::MouseEvent| {
         let count = map.column_count();
@@ -360,6 +383,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
             map.select(&name.read_value(), column.min(count - 1));
         }
     };
+
     let handle_key = move |event: web_sys::KeyboardEvent| {
         let last = map.column_count().saturating_sub(1);
         let current = column.get_untracked().unwrap_or(last);
@@ -375,8 +399,10 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
             _ => return,
         }
         event.prevent_default();
+
         event.stop_propagation();
     };
+
     let focus = move |_| {
         let column = untrack(|| map.column_of(&map.cell.get()?));
         map.select(
@@ -384,11 +410,13 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
             column.unwrap_or_else(|| map.column_count().saturating_sub(1)),
         );
     };
+
     let value_text = move || {
         column.get().and_then(|column| {
             Some(cell_text(history, recorded.read().as_ref(), column)?.join(": "))
         })
     };
+
     view! {
         <div
             class="row-chart"
@@ -432,6 +460,7 @@ fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Op
         .unwrap_or(0);
     let time = text::time_range(range, utc_offset_minutes(range.from));
     let is_gap = blocked == 0 && history.gaps().iter().any(|gap| gap.contains(range.from));
+
     Some([
         time,
         if is_gap {
@@ -451,6 +480,7 @@ fn cell_note(map: MapState) -> Option<AnyView> {
     )?;
     let description =
         view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
+
     Some(selection_note(
         "cell-note",
         time,

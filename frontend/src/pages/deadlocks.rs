@@ -33,6 +33,7 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let members: Vec<_> = members
         .map(|(index, member)| member_clause(member, index == last))
         .collect();
+
     let suggestion = deadlock.victim.as_ref().map(|victim| {
         view! { <p><span class="strong">"Suggested:"</span> " " {victim.sentence.clone()}</p> }
     });
@@ -40,9 +41,11 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
         .victim
         .as_ref()
         .map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
+
     let graph_link = to_graph.then(|| {
         view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
     });
+
     view! {
         <li class="deadlock" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
             {level_mark(Level::Critical)}
@@ -66,6 +69,7 @@ fn member_clause(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
         let name = path_suffix(&path);
         view! { <a class="link mono" title=path.clone() href=router.live_href(Page::Lock(path.clone()))>{name}</a> }
     };
+
     view! {
         {session_link(member.session, member.identity.as_deref())}
         <span class="quiet">" holds "</span>

@@ -55,6 +55,7 @@ pub(crate) fn Events() -> impl IntoView {
         limit: MAX_EVENTS,
     });
     let current = Memo::new(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
+
     // A paused list keeps its events, even if the server has dropped them.
     let paused_list = RwSignal::new(None::<Arc<Journal>>);
     let shown = Memo::new(move |_| {
@@ -63,6 +64,7 @@ pub(crate) fn Events() -> impl IntoView {
             .or_else(|| current.get())
             .unwrap_or_default()
     });
+
     let paused = Memo::new(move |_| paused_list.with(Option::is_some));
     // Count only events that match the filter.
     let new_count = move || {
@@ -72,6 +74,7 @@ pub(crate) fn Events() -> impl IntoView {
             .map(|paused_list| paused_list.newest)?;
         let is_new = |event: &&Event| event.seq > newest_seen && filter.read().accepts(event);
         let current = current.get()?;
+
         Some(
             match current.events.iter().rev().filter(is_new).count() as u64 {
                 // More events than the page keeps.
@@ -82,6 +85,7 @@ pub(crate) fn Events() -> impl IntoView {
             },
         )
     };
+
     let handle = ListHandle::new();
     let toggle_pause = move |_| {
         if paused.get_untracked() {
@@ -91,6 +95,7 @@ pub(crate) fn Events() -> impl IntoView {
             paused_list.set(current.get_untracked());
         }
     };
+
     let matching_events = Memo::new(move |_| {
         let filter = filter.read();
         let shown = shown.read();
@@ -101,10 +106,12 @@ pub(crate) fn Events() -> impl IntoView {
             .filter(|event| filter.accepts(event));
         matching.map(|event| event.seq).collect::<Vec<u64>>()
     });
+
     // ZooKeeper before 3.9 does not report the zxid.
     let has_zxids =
         Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
     let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
+
     let state = Memo::new(move |_| {
         (
             view.is_ready(),
@@ -112,6 +119,7 @@ pub(crate) fn Events() -> impl IntoView {
             shown.with(|shown| shown.events.is_empty()),
         )
     });
+
     let list = move || match state.get() {
         (true, true, true) => absence_state(
             Icon::EVENTS,
@@ -133,6 +141,7 @@ pub(crate) fn Events() -> impl IntoView {
         ),
         (false, ..) => loading_state(view, 12),
     };
+
     let kind_term = move || {
         let query = router.query("q");
         FILTERABLE_KINDS.into_iter().find(|kind| {
@@ -141,6 +150,7 @@ pub(crate) fn Events() -> impl IntoView {
                 .any(|term| term == format!("type:{}", event_kind_name(*kind)))
         })
     };
+
     let choose = move |kind: Option<EventKind>| {
         let query = router.query("q");
         let rest = query
@@ -150,20 +160,24 @@ pub(crate) fn Events() -> impl IntoView {
         let term = kind.map(|kind| format!("type:{}", event_kind_name(kind)));
         router.set_query("q", &rest.chain(term).collect::<Vec<_>>().join(" "));
     };
+
     let options = std::iter::once((None, "All"))
         .chain(FILTERABLE_KINDS.map(|kind| (Some(kind), event_kind_name(kind))))
         .collect();
+
     let invalid_terms = move || {
         filter.with(|filter| {
             (!filter.invalid_terms.is_empty()).then(|| view! { <p class="footnote warn" role="status">{text::unknown_terms(&filter.invalid_terms)}</p> })
         })
     };
+
     let dropped = move || {
         let dropped = shown.read().dropped;
         (dropped > 0).then(
             || view! { <p class="footnote">{format_number(dropped)} " older events are no longer kept."</p> },
         )
     };
+
     view! {
         <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
             <header class="page-head">
@@ -212,9 +226,11 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
             .filter(|event| event.seq == seq)
             .cloned()
     });
+
     let Some(event) = event else {
         return ().into_any();
     };
+
     let path = event.path.as_ref().map(|path| path.to_string());
     let target = event_route(&event);
     let open = move || {
@@ -222,6 +238,7 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
             router.navigate(target);
         }
     };
+
     let is_gap = event.kind == EventKind::Gap;
     view! {
         <div
@@ -253,9 +270,11 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         path: scope.clone(),
         limit,
     });
+
     // Connection events belong to the whole cluster.
     let is_root = path.is_root();
     let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;
+
     let events = Memo::new(move |_| {
         view.read(|journal: &Journal| {
             journal
@@ -266,6 +285,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
                 .collect::<Vec<_>>()
         })
     });
+
     let event_ids = move || {
         let newest = |events: &Vec<Event>| {
             events
@@ -276,6 +296,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         };
         events.read().as_ref().map(newest).unwrap_or_default()
     };
+
     let row = move |seq: u64| {
         let events = events.read_untracked();
         events
@@ -285,6 +306,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
             .cloned()
             .map(event_line)
     };
+
     let empty_text = move || {
         events
             .read()
@@ -292,6 +314,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
             .is_empty()
             .then(|| absence_note("No events since the console started."))
     };
+
     let more = move || {
         let route = router.link(Page::Events);
         let filter = if path.is_root() {
@@ -301,10 +324,12 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         };
         route.with("q", &filter).href()
     };
+
     let list = view! {
         <ul class="lines">{keyed_rows(event_ids, move |seq, _| row(seq))}</ul>
         {dynamic(empty_text)}
     };
+
     section(
         title,
         view! { <a class="more link" href=more>"All events"</a> },
@@ -318,6 +343,7 @@ pub(crate) fn event_line(event: Event) -> impl IntoView {
     let change = event_route(&event)
         .filter(|_| event.kind == EventKind::DataChanged)
         .map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });
+
     view! {
         <li class="line" data-kind=event_kind_name(event.kind)>
             <span class="quiet mono">{time_of_day(event.at)}</span>

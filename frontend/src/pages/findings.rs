@@ -32,6 +32,7 @@ pub(crate) fn Findings() -> impl IntoView {
     let rows = view.select(|list: &FindingList| list.rows.clone());
     let counts =
         Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
+
     let state = Memo::new(move |_| {
         (
             view.is_ready(),
@@ -39,8 +40,10 @@ pub(crate) fn Findings() -> impl IntoView {
             code.with(Option::is_some),
         )
     });
+
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let total = move || counts.read().as_ref().map(|(_, counts)| sum(counts));
+
     // Findings may be identical. Number them.
     let numbered_rows = move || {
         let mut seen = std::collections::HashMap::new();
@@ -53,6 +56,7 @@ pub(crate) fn Findings() -> impl IntoView {
         };
         rows.get().into_iter().map(key).collect::<Vec<_>>()
     };
+
     let more = move || {
         let shown = rows.with(Vec::len);
         let total = counts.read().as_ref().map_or(0, |(total, _)| *total);
@@ -66,6 +70,7 @@ pub(crate) fn Findings() -> impl IntoView {
             }
         })
     };
+
     let body = move || match state.get() {
         (false, ..) => loading_state(view, 8),
         (true, true, false) => {
@@ -80,6 +85,7 @@ pub(crate) fn Findings() -> impl IntoView {
         }
         .into_any(),
     };
+
     view! {
         <section class="page scrolls" aria-label="Findings" data-testid="findings-page">
             <header class="page-head">
@@ -114,6 +120,7 @@ fn kind_filter(counts: &[FindingCount], code: Memo<Option<String>>) -> impl Into
             </a>
         }
     };
+
     let total = format!("All {}", format_number(u64::from(sum(counts))));
     let chips = counts
         .iter()
@@ -122,6 +129,7 @@ fn kind_filter(counts: &[FindingCount], code: Memo<Option<String>>) -> impl Into
             chip(count.code.clone(), label, level_of(count.severity))
         })
         .collect_view();
+
     (!counts.is_empty() || code.with(Option::is_some)).then(|| {
         view! {
             <nav class="problem-chips" aria-label="Types of findings">
@@ -155,6 +163,7 @@ pub(crate) fn subject_link(about: &FindingSubject) -> AnyView {
         }
         .into_any()
     };
+
     match about {
         FindingSubject::Lock(path) => link(Page::Lock(path.to_string()), path.as_str(), None),
         FindingSubject::Queue(path) => link(Page::Queue(path.to_string()), path.as_str(), None),

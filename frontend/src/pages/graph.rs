@@ -79,6 +79,7 @@ impl GraphView {
         else {
             return;
         };
+
         let size = self.size();
         if let Some(cell) = cell.filter(|_| size.0 > 0.0) {
             self.pan_zoom.maybe_update(|pan_zoom| {
@@ -125,6 +126,7 @@ pub(crate) fn wait_graph_view(
     let layout = Memo::new(move |before: Option<&Layout>| {
         diagram.with(|diagram| compute_layout(diagram, before))
     });
+
     let highlighted = Memo::new(move |_| {
         let key = Node::Session(selected.get()?);
         diagram.with(|diagram| {
@@ -134,6 +136,7 @@ pub(crate) fn wait_graph_view(
                 .then(|| transitive_waiters(diagram, &key))
         })
     });
+
     let graph = GraphView {
         router: expect_context(),
         waits,
@@ -148,6 +151,7 @@ pub(crate) fn wait_graph_view(
         move_focus: StoredValue::new(false),
         viewport: NodeRef::new(),
     };
+
     // Fit the width once. Afterwards the user is in control.
     Effect::new(move |fitted: Option<bool>| {
         let ready = graph.viewport.get().is_some();
@@ -162,12 +166,15 @@ pub(crate) fn wait_graph_view(
             request_animation_frame(move || graph.reveal(&Node::Session(session)));
         }
     });
+
     let nodes = move || diagram.read().nodes.clone();
     let edges = move || diagram.read().edges.clone();
+
     let height = move || {
         let diagram = layout.with(diagram_size).1 * graph.pan_zoom.get().scale;
         format!("{}px", diagram.clamp(140.0, MAX_HEIGHT))
     };
+
     let transform = move || {
         let pan_zoom = graph.pan_zoom.get();
         format!(
@@ -175,9 +182,11 @@ pub(crate) fn wait_graph_view(
             pan_zoom.x, pan_zoom.y, pan_zoom.scale
         )
     };
+
     let collapse_button = move || {
         view! { <button type="button" class="button small" on:click=move |_| expanded.write().clear()>"Collapse groups"</button> }
     };
+
     view! {
         <section class="graph" data-testid="wait-graph">
             <div
@@ -227,6 +236,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let session = key.session();
     let key = StoredValue::new(key);
     let cell = latest(move || graph.layout.read().cells.get(&*key.read_value()).copied());
+
     let info = latest(move || {
         graph
             .waits
@@ -236,6 +246,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             .find(|node| Some(node.session) == session)
             .cloned()
     });
+
     let read = move |what: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(what);
     let is_dimmed = Memo::new(move |_| {
         graph
@@ -244,6 +255,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             .as_ref()
             .is_some_and(|highlighted| !highlighted.contains(&*key.read_value()))
     });
+
     let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
     // Only one node is in the tab order: the focused one or the first.
     let is_current = Memo::new(move |_| {
@@ -254,6 +266,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
         let current = focused.or_else(|| graph.diagram.read().nodes.first().cloned());
         current == Some(key.get_value())
     });
+
     let element = NodeRef::<leptos::svg::G>::new();
     Effect::new(move || {
         let is_focused = graph.focused.read().as_ref() == Some(&*key.read_value());
@@ -265,6 +278,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             let _ = element.unchecked_ref::<web_sys::HtmlElement>().focus();
         }
     });
+
     let count = move || {
         graph
             .diagram
@@ -273,10 +287,12 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             .get(&*key.read_value())
             .map_or(0, Vec::len)
     };
+
     let name = move || match info.get() {
         Some(node) => truncate_middle(&node_name(&node), MAX_SESSION_NAME_CHARS),
         None => text::more(count()),
     };
+
     let second_line = move || {
         info.with(|node| match node {
             Some(node) if node.deadlocked => {
@@ -290,6 +306,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             None => "click to expand".to_owned(),
         })
     };
+
     // The accessible name must start with the visible text for voice control.
     let label = move || {
         let mut parts = vec![name(), second_line()];
@@ -303,8 +320,10 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
                 node.waits.len(),
             ));
         }
+
         parts.join(", ")
     };
+
     let title = move || {
         info.read().as_ref().map(|node| {
             let parts = [
@@ -315,6 +334,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             view! { <title>{parts.into_iter().flatten().collect::<Vec<_>>().join("\n")}</title> }
         })
     };
+
     let badge = move || {
         if read(|node| node.deadlocked) {
             // Icon for critical findings.
@@ -333,6 +353,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             ().into_any()
         }
     };
+
     let holds = Memo::new(move |_| read(|node| !node.holds.is_empty()));
     view! {
         <g
@@ -377,19 +398,23 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     let from = edge.from.session();
     let to = edge.to.session();
     let edge = StoredValue::new(edge);
+
     let line = latest(move || {
         let layout = graph.layout.read();
         let edge = edge.read_value();
         let blocker = layout.cells.get(&edge.from)?;
         let waiter = layout.cells.get(&edge.to)?;
+
         Some(edge_path(
             *blocker,
             *waiter,
             layout.back_edges.contains(&edge),
         ))
     });
+
     let line_path = move || line.get().unwrap_or_default().0;
     let label_position = move || line.get().unwrap_or_default().1;
+
     let is_dimmed = Memo::new(move |_| {
         let highlighted = graph.highlighted.read();
         let edge = edge.read_value();
@@ -397,6 +422,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             .as_ref()
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
+
     let in_deadlock = Memo::new(move |_| {
         let is_deadlocked = |session: Option<SessionId>| {
             graph
@@ -408,12 +434,14 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         };
         is_deadlocked(from) && is_deadlocked(to)
     });
+
     // Name the lock only at the first edge of a queue.
     let has_label = move || {
         let edge = edge.read_value();
         let is_ahead = |other: &Edge| other.to == edge.from && other.lock == edge.lock;
         held || !graph.diagram.read().edges.iter().any(is_ahead)
     };
+
     let label = move || {
         let lock = edge.read_value().lock.clone();
         let name = truncate_middle(
@@ -421,6 +449,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             MAX_LOCK_NAME_CHARS,
         );
         let suffix = if any { " (any)" } else { "" };
+
         view! {
             <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
                 <title>{lock}</title>
@@ -428,6 +457,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             </text>
         }
     };
+
     view! {
         <g class="wait-edge" class:dim=is_dimmed class:critical=in_deadlock>
             <path
@@ -447,6 +477,7 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
     if has_modifier(event) {
         return;
     }
+
     let focus_neighbour = |direction: Direction| {
         let first = || graph.diagram.read_untracked().nodes.first().cloned();
         let current = graph.focused.get_untracked().or_else(first);
@@ -455,12 +486,14 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
                 .layout
                 .with_untracked(|layout| nearest_node(layout, &current, direction))
         });
+
         if let Some(next) = next {
             graph.reveal(&next);
             graph.move_focus.set_value(true);
             graph.focused.set(Some(next));
         }
     };
+
     match event.key().as_str() {
         "ArrowLeft" => focus_neighbour(Direction::Left),
         "ArrowRight" => focus_neighbour(Direction::Right),
@@ -477,6 +510,7 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
         _ => return,
     }
     event.prevent_default();
+
     event.stop_propagation();
 }
 
@@ -493,6 +527,7 @@ fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
             f64::from(event.client_x()) - left,
             f64::from(event.client_y()) - top,
         );
+
         let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
         graph
             .pan_zoom

@@ -49,6 +49,7 @@ impl IncidentList {
         let Some(limit) = self.limit.try_get_untracked() else {
             return;
         };
+
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
             let open = api::incidents(&cluster, Some(true), MAX_ROWS).await;
@@ -96,6 +97,7 @@ impl IncidentList {
                     .show_success("This incident causes alerts again."),
                 Err(error) => self.toasts.show_error(&error),
             }
+
             self.load();
         });
     }
@@ -114,11 +116,13 @@ pub(crate) fn Incidents() -> impl IntoView {
         list.limit.track();
         list.load();
     });
+
     let refresh = move || {
         if !document().hidden() {
             list.load();
         }
     };
+
     scoped_interval(refresh, REFRESH_INTERVAL);
     let ids = Memo::new(move |_| {
         list.loaded
@@ -128,6 +132,7 @@ pub(crate) fn Incidents() -> impl IntoView {
             .map(|incident| incident.id)
             .collect::<Vec<u64>>()
     });
+
     let open_count = move || {
         let is_open = |incident: &&Incident| incident.until.is_none();
         let count = list
@@ -135,6 +140,7 @@ pub(crate) fn Incidents() -> impl IntoView {
             .with(|loaded| loaded.iter().flatten().filter(is_open).count());
         (count > 0).then(|| format!("{count} open"))
     };
+
     let row = move |id: u64| {
         let incident = latest(move || {
             list.loaded.with(|loaded| {
@@ -147,6 +153,7 @@ pub(crate) fn Incidents() -> impl IntoView {
         });
         dynamic(move || incident.get().map(|incident| incident_row(&incident, list)))
     };
+
     let has_more = Memo::new(move |_| {
         let is_closed = |incident: &&Incident| incident.until.is_some();
         let closed = list
@@ -154,10 +161,12 @@ pub(crate) fn Incidents() -> impl IntoView {
             .with(|loaded| loaded.iter().flatten().filter(is_closed).count());
         closed >= list.limit.get() && closed < MAX_ROWS
     });
+
     let show_more = move |_| {
         list.limit
             .update(|limit| *limit = (*limit * 4).min(MAX_ROWS))
     };
+
     let more = move || {
         has_more.get().then(|| {
             view! {
@@ -165,11 +174,13 @@ pub(crate) fn Incidents() -> impl IntoView {
             }
         })
     };
+
     // Don't redraw the list each time it is loaded.
     let state = Memo::new(move |_| {
         let is_empty = list.loaded.read().as_ref().map(Vec::is_empty);
         (is_empty, list.error.get().filter(|_| is_empty.is_none()))
     });
+
     let body = move || match state.get() {
         (None, Some(error)) => error_state("Could not load the incidents", error),
         (None, None) => skeleton(8),
@@ -182,6 +193,7 @@ pub(crate) fn Incidents() -> impl IntoView {
         }
         .into_any(),
     };
+
     view! {
         <section class="page scrolls" aria-label="Incidents" data-testid="incidents-page">
             <header class="page-head">
@@ -200,6 +212,7 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
         ..
     } = *incident;
     let time = local_seconds(since);
+
     let length = match until {
         Some(until) => format_duration(since.millis_until(until)).into_any(),
         None => view! { <span class="strong">"open for " {age(since)}</span> }.into_any(),
@@ -214,6 +227,7 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
     let sessions = (!incident.sessions.is_empty()).then(|| {
         view! { <p class="dots soft"><span>"Affected"</span> {sessions.collect_view()} {hidden_sessions}</p> }
     });
+
     let actions = incident
         .actions
         .iter()
@@ -222,9 +236,11 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
         .collect_view();
     let actions =
         (!incident.actions.is_empty()).then(|| view! { <ul class="lines">{actions}</ul> });
+
     let muted = muted_until.map(|until| {
         view! { <span class="chip" title=format!("Until {}", local_and_utc(until))>"muted"</span> }
     });
+
     view! {
         <li class="finding-row incident-row" data-testid="incident" data-code=incident.code.clone() data-open=until.is_none().to_string()>
             {level_word(level_of(incident.severity))}
@@ -258,11 +274,13 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
     let options = std::iter::once((String::new(), "Mute…")).chain(offered);
     let option =
         |(minutes, label): (String, &'static str)| view! { <option value=minutes>{label}</option> };
+
     let mute = move |event: web_sys::Event| {
         if let Ok(minutes) = event_target_value(&event).parse() {
             list.mute(id, minutes);
         }
     };
+
     view! {
         <div class="incident-tools">
             <a class="button small" href=route.href() data-testid="incident-moment">"Show"</a>
@@ -293,6 +311,7 @@ fn incident_route(incident: &Incident, router: Router) -> Route {
         FindingSubject::Sessions(_) => Page::Waits,
         FindingSubject::Directory(_) => Page::Findings,
     };
+
     let middle = |until: Timestamp| Timestamp(incident.since.0 + (until.0 - incident.since.0) / 2);
     let moment = incident
         .until

@@ -132,6 +132,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         empty_state,
     } = list;
     let loaded = Memo::new(move |_| view.read(keys));
+
     let keys = Memo::new(move |_| {
         loaded
             .read()
@@ -139,6 +140,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             .map(|(keys, _)| keys.clone())
             .unwrap_or_default()
     });
+
     let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
     let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
@@ -146,11 +148,13 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     load_more_rows(limit, handle, move || {
         (keys.with(Vec::len), total.get().unwrap_or(0))
     });
+
     let selected = Memo::new(move |_| {
         router
             .route()
             .and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
     });
+
     let row = move |key: String, index: Signal<usize>| {
         let wanted = key.clone();
         let row = latest(move || view.read(|content: &C| find(content, &wanted)).flatten());
@@ -159,6 +163,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             Page::Session(id) => (None, Some(id.clone())),
             _ => (Some(key.clone()), None),
         };
+
         let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
         let class = move || {
             let class = row.read().as_ref().map_or("", row_class);
@@ -168,8 +173,10 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
                 format!("row {class}")
             }
         };
+
         let open = StoredValue::new(page);
         let open = move || router.open_beside(open.get_value());
+
         view! {
             <div
                 {..row_attributes(row_testid, index, open)}
@@ -183,6 +190,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         }
         .into_any()
     };
+
     // Redraw the list only when this changes, not for each row.
     let state = Memo::new(move |_| {
         (
@@ -191,6 +199,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             query.with(String::is_empty),
         )
     });
+
     let rows = move || match state.get() {
         (true, true, true) => empty_state(),
         (true, true, false) => no_matches("q"),
@@ -199,6 +208,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         }
         (false, ..) => untrack(|| loading_state(view, 12)),
     };
+
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let number = move || {
         total
@@ -206,6 +216,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             .filter(|_| ready.get() && has_evidence.get())
             .map(|total| format_number(u64::from(total)))
     };
+
     let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
     let list = view! {
         <section class="page" aria-label=title>
@@ -276,6 +287,7 @@ pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
         } else {
             "hidden-label"
         };
+
         view! {
             <span class=column.class role="columnheader" title=column.hint>
                 <span class=hidden>{column.title}</span>
@@ -317,6 +329,7 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     let label = |label: &'static str| {
         (!label.is_empty()).then(|| view! { <span class="only-narrow quiet">{label}</span> })
     };
+
     let cell = |column: &Column<R>| {
         let (before, after) = column.narrow_labels;
         let value = (column.cell)(row.clone());

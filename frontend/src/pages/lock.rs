@@ -29,6 +29,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("No lock at this path", "There is no page at this address.");
     };
+
     let subscribed_path = znode.clone();
     let view = use_view(move || View::Lock {
         path: subscribed_path.clone(),
@@ -36,15 +37,18 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let holder = view.select(|detail: &LockDetail| detail.holders.first().cloned());
     let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
+
     let findings = Memo::new(move |_| {
         lock.read()
             .as_ref()
             .map(|lock| lock.findings.clone())
             .unwrap_or_default()
     });
+
     let protection = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
     let explanation = view
         .select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
+
     let declare = Memo::new(move |_| {
         let route = |detail: &LockDetail| {
             let members = detail
@@ -55,12 +59,14 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             let members: Vec<Member> = members.cloned().collect();
             declaration_route(&router.cluster(), detail.lock.as_deref()?, &members)
         };
+
         Some(
             view.read(route)??
                 .with(MOMENT, &router.query(MOMENT))
                 .href(),
         )
     });
+
     let facts = move || {
         lock.read().as_ref().map(|lock| {
             let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
@@ -72,6 +78,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             }
         })
     };
+
     let own_path = znode.clone();
     let body = move || match state.get() {
         (true, true) => view! {
@@ -82,10 +89,12 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         (true, false) => absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY),
         (false, _) => loading_state(view, 6),
     };
+
     let own_path = path.clone();
     let now = move || {
         let body = body.clone();
         let tree_path = own_path.clone();
+
         view! {
             {dynamic(move || protection.get().map(protection_note))}
             {remedies::findings_with_cures(view, &znode, findings)}
@@ -102,18 +111,21 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         }
         .into_any()
     };
+
     let is_timeline = Memo::new(move |_| router.option("view", &VIEWS));
     let timeline_path = path.clone();
     let content = move || match is_timeline.get() {
         true => untrack(|| lock_timeline(timeline_path.clone())),
         false => untrack(&now),
     };
+
     // In the timeline this button would release a lock that the page does not show.
     let has_button = Memo::new(move |_| !is_timeline.get() && state.get().1);
     let buttons = view! {
         {option_control("View", "view", &VIEWS)}
         {dynamic(move || has_button.get().then(|| release_lock(RELEASE_LOCK, lock, holder)))}
     };
+
     view! {
         <section class="page scrolls" aria-label=path.clone() data-testid="lock-page">
             {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, buttons, dynamic(facts))}
@@ -134,12 +146,14 @@ fn member_list(
     let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.blocked));
     let held_by = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.held_by));
     let several_holders = Memo::new(move |_| held_by.get() > 1);
+
     // Groups and barriers have no order, so an empty holder list means nothing.
     let is_group = Memo::new(move |_| {
         lock.read()
             .as_ref()
             .is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
+
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let no_holder = move || {
         if has_evidence.get() {
@@ -148,6 +162,7 @@ fn member_list(
             "Holder unknown"
         }
     };
+
     let limit = move || {
         if all.get() {
             usize::MAX
@@ -155,6 +170,7 @@ fn member_list(
             INITIAL_MEMBERS
         }
     };
+
     let rows = move |members: Memo<Vec<Member>>| {
         let paths = move || {
             members
@@ -164,6 +180,7 @@ fn member_list(
                 .map(|member| member.path.to_string())
                 .collect()
         };
+
         keyed_rows(paths, move |path: String, index| {
             let member = latest(move || {
                 members
@@ -175,6 +192,7 @@ fn member_list(
             member_row(lock, member, findings, index, several_holders)
         })
     };
+
     let more = move |members: Memo<Vec<Member>>, total: Memo<u32>, marker: &'static str| {
         let shown = members.with(Vec::len).min(limit());
         let rest = (total.get() as usize).saturating_sub(shown);
@@ -187,6 +205,7 @@ fn member_list(
             }
         })
     };
+
     view! {
         <ol class="member-list" aria-label="Holders and waiters, in order" data-testid="chain">
             {dynamic(move || (holders.with(Vec::is_empty) && !is_group.get()).then(|| view! {
@@ -214,39 +233,47 @@ fn member_row(
             .as_ref()
             .is_some_and(|member| member.state == MemberState::Holding)
     });
+
     let router = expect_context::<Router>();
     let marker_class = move || match member.read().as_ref().map(|member| member.state) {
         Some(MemberState::Holding) => "marker holds",
         Some(MemberState::Present) => "marker present",
         _ => "marker waits",
     };
+
     let position = move || match member.read().as_ref() {
         Some(member) if member.state != MemberState::Holding => {
             text::member_position(index.get(), member.state)
         }
         _ => text::holder_word(lock.read().as_ref().map(|lock| lock.kind)).to_owned(),
     };
+
     // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
     let since = move || {
         let first = holds.get() && index.get() == 0;
         let held = first.then(|| lock.read().as_ref()?.held_since).flatten();
         held.or_else(|| member.read().as_ref().map(|member| member.created))
     };
+
     let is_locked = Memo::new(move |_| {
         member
             .read()
             .as_ref()
             .is_some_and(|member| !member.has_stat())
     });
+
     let is_seen =
         move || index.get() == 0 && lock.read().as_ref().is_some_and(|lock| lock.held_seen);
+
     // Without a stat, the tenure may be longer or shorter than the time since the znode was first seen.
     let since = move || since().filter(|_| !(holds.get() && is_locked.get()) || is_seen());
+
     let bound = move || match (holds.get(), is_locked.get()) {
         (true, false) if !is_seen() => Some(("≤ ", text::HELD_NOT_SEEN)),
         (false, true) => Some(("≥ ", text::FIRST_SEEN)),
         _ => None,
     };
+
     let state_word = move || {
         let kind = lock.read().as_ref().map(|lock| lock.kind);
         match member.read().as_ref().map(|member| member.state) {
@@ -255,6 +282,7 @@ fn member_row(
             None => "",
         }
     };
+
     let watched = move || {
         let member = member.read();
         let path = member.as_ref()?.waits_for.as_ref()?;
@@ -271,6 +299,7 @@ fn member_row(
         };
         Some(view! { <span class="quiet mono" title=path.to_string()>"watches " {name}</span> })
     };
+
     let session = move || {
         let session = member.read().as_ref()?.session?.to_string();
         let href = router.live_href(Page::Session(session.clone()));
@@ -278,12 +307,14 @@ fn member_row(
             view! { <span class="mono session"><a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/></span> },
         )
     };
+
     let has_session = move || {
         member
             .read()
             .as_ref()
             .is_some_and(|member| member.session.is_some())
     };
+
     let client = move || {
         member
             .read()
@@ -291,18 +322,21 @@ fn member_row(
             .and_then(|member| member.client.clone())
             .map(|client| format!("@ {client}"))
     };
+
     let mode = move || {
         member
             .read()
             .as_ref()
             .and_then(|member| text::mode(member.mode))
     };
+
     let name = member
         .read_untracked()
         .as_ref()
         .map(|member| member.path.to_string())
         .unwrap_or_default();
     let path = name.clone();
+
     // A short word. The full sentence is above, and in the tooltip.
     let own_path = path.clone();
     let own_findings = Memo::new(move |_| {
@@ -312,6 +346,7 @@ fn member_row(
                 .iter()
                 .any(|member| member.as_str() == own_path)
         };
+
         findings
             .read()
             .iter()
@@ -319,9 +354,11 @@ fn member_row(
             .cloned()
             .collect::<Vec<_>>()
     });
+
     let level = move || {
         own_findings.with(|own_findings| level_of_codes(own_findings, &[HELD_LONG, WAITING_LONG]))
     };
+
     let own_findings = move || {
         let word = |finding: &Finding| {
             let level = level_of(finding.severity);
@@ -332,14 +369,17 @@ fn member_row(
                 </span>
             }
         };
+
         own_findings.with(|own_findings| {
             (!own_findings.is_empty())
                 .then(|| view! { <span class="member-problems">{own_findings.iter().map(word).collect_view()}</span> })
         })
     };
+
     let release_button = move || {
         (holds.get() && several_holders.get()).then(|| release_member(RELEASE, lock, member))
     };
+
     view! {
         <li class="member-row" class:holds=holds data-testid=move || if holds.get() { "holder" } else { "waiter" } data-path=path>
             <span class=marker_class aria-hidden="true"></span>

@@ -41,10 +41,12 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
             .as_ref()
             .map(|lock| lock.path.to_string());
         let RootBlockers(roots) = expect_context();
+
         let is_root_blocker = move |lock: &Lock| {
             let mut sessions = lock.holders.iter().filter_map(|holder| holder.session);
             lock.blocked > 0 && roots.with(|roots| sessions.any(|session| roots.contains(&session)))
         };
+
         let badge = move || {
             lock.read().as_ref().is_some_and(is_root_blocker).then(
                 || view! { <span class="root-badge" title=text::ROOT_BLOCKER_HINT>"Root"</span> },
@@ -92,6 +94,7 @@ pub(crate) fn Locks() -> impl IntoView {
         sort: sort.get(),
         limit,
     });
+
     // Root blockers come from the wait graph. Subscribe only if any client waits.
     let contended = data
         .view
@@ -105,6 +108,7 @@ pub(crate) fn Locks() -> impl IntoView {
             .map(|node| node.session)
             .collect()
     })));
+
     let list = List {
         class: "t-locks",
         title: "Locks",

@@ -40,6 +40,7 @@ pub(crate) fn node_panel(
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("Znode not found", "There is no page at this address.");
     };
+
     let subscribed_path = znode.clone();
     let view = use_view(move || View::Node {
         path: subscribed_path.clone(),
@@ -47,12 +48,14 @@ pub(crate) fn node_panel(
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
     let fetched = FetchedNode::new(None);
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
+
     // Fields that change with the data or the ACL, but not with the children.
     let version = Memo::new(move |_| {
         node.read()
             .as_ref()
             .map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
     });
+
     let node_path = path.clone();
     let load = latest_response(fetched);
     Effect::new(move || {
@@ -61,21 +64,26 @@ pub(crate) fn node_panel(
         let max_bytes = max_bytes.get();
         load(async move { Some(api::node(&route?.cluster, &path, max_bytes).await) });
     });
+
     let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
     let exported_path = znode.clone();
     let directory = znode.clone();
+
     let export = move || {
         state
             .get()
             .filter(|exists| *exists)
             .map(|_| export::export_button(exported_path.clone()))
     };
+
     let editor = Editor::new(fetched);
     let is_deleted = Signal::derive(move || state.get() == Some(false));
     let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
+
     // ZooKeeper sends no events about a znode without READ permission.
     let has_events = move || stat.get().is_none_or(|stat| stat.is_known());
+
     let body = move || match state.get() {
         None => loading_state(view, 8),
         Some(false) => absence_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
@@ -88,6 +96,7 @@ pub(crate) fn node_panel(
         }
         .into_any(),
     };
+
     view! {
         <header class="page-head">
             {back_link(router)}
@@ -115,6 +124,7 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
             Page::Lock(path.to_string())
         }
     };
+
     let own_recipe = node.recipe.as_ref().map(|recipe| {
         let is_queue = node
             .part_of
@@ -123,6 +133,7 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
         let href = router.href(page(&node.path, is_queue));
         view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
     });
+
     let parent_recipe = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
         let label = if part.queue { "Part of the queue " } else { "Part of the lock " };
         let href = router.href(page(&part.path, part.queue));
@@ -148,6 +159,7 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         let text = local_time(moment);
         view! { {text} " · " {age(moment)} }.into_any()
     };
+
     let number = |value: i32| format_number(u64::try_from(value).unwrap_or(0)).into_any();
     let owner = match stat.owner() {
         Some(session) => {
@@ -156,10 +168,12 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         }
         None => "none (persistent)".into_any(),
     };
+
     // Logs and `zkCli` use hexadecimal numbers.
     let zxid = |zxid: Zxid| {
         view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any()
     };
+
     // ZooKeeper's name, its meaning and the value.
     let fields = [
         ("czxid", "Created by transaction", zxid(stat.czxid)),
@@ -178,6 +192,7 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         ),
         ("numChildren", "Children", number(stat.num_children)),
     ];
+
     let row = |(name, text, value): (&'static str, &'static str, AnyView)| {
         view! { <dt>{text} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
     };

@@ -24,10 +24,12 @@ pub(crate) fn Overview() -> impl IntoView {
     let ready = Memo::new(move |_| view.is_ready());
     let deadlocks = view.select(|summary: &Summary| summary.deadlocks.clone());
     let findings = view.select(findings_without_deadlocks);
+
     let body = move || {
         if !ready.get() {
             return loading_state(view, 10);
         }
+
         view! {
             {when(move || !deadlocks.read().is_empty(), move || view! {
                 <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
@@ -39,6 +41,7 @@ pub(crate) fn Overview() -> impl IntoView {
         }
         .into_any()
     };
+
     let problems = move || ready.get().then(|| problem_summary(&summary.read()));
     view! {
         <section class="page scrolls" aria-label="Overview">
@@ -64,15 +67,18 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
             </a>
         });
     };
+
     if !summary.deadlocks.is_empty() {
         let label = text::many(summary.deadlocks.len() as u64, "deadlock", "deadlocks");
         add_problem(Level::Critical, router.link(Page::Waits), label);
     }
+
     // Info findings are only in the list below. Deadlocks have their own section.
     let headlines = summary.finding_counts.iter().filter(|count| {
         count.severity > Severity::Info
             && (count.code != "deadlock" || summary.deadlocks.is_empty())
     });
+
     for count in headlines {
         let label = text::finding_count(&count.code, count.count);
         add_problem(
@@ -81,6 +87,7 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
             label,
         );
     }
+
     let no_problems = summary.deadlocks.is_empty() && summary.finding_counts.is_empty();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
     let verdict = if has_evidence {
@@ -88,12 +95,14 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     } else {
         Some((Icon::WARN, "Current problems are unknown"))
     };
+
     let counts = [
         text::many(u64::from(summary.locks), "lock", "locks"),
         text::clients_wait(summary.blocked),
         text::many(u64::from(summary.queues), "queue", "queues"),
         text::many(summary.items, "item", "items"),
     ];
+
     view! {
         {problems}
         {verdict.map(|(symbol, label)| view! { <span class="soft no-problems">{icon(symbol)} {label}</span> })}
@@ -112,6 +121,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
         ("o-rate right", "In/s"),
         ("o-rate right", "Out/s"),
     ];
+
     let router = expect_context::<Router>();
     let paths = Memo::new(move |_| {
         summary
@@ -121,8 +131,10 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
             .map(|queue| queue.path.to_string())
             .collect::<Vec<_>>()
     });
+
     let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
     let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+
     let class = move || {
         if is_empty.get() {
             "summary o-queues none"
@@ -130,6 +142,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
             "summary o-queues"
         }
     };
+
     view! {
         <section class="section">
             <header class="section-head bare">
@@ -157,22 +170,26 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
             .find(|queue| queue.path.as_str() == own_path)
             .cloned()
     });
+
     let level = move || {
         queue
             .read()
             .as_ref()
             .map_or(Level::Ok, |queue| worst_level(&queue.findings))
     };
+
     let worst = |queue: &Queue| {
         let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
         worst
             .map(|finding| text::short_finding(&finding.code))
             .unwrap_or_default()
     };
+
     let problem = move || {
         let idle = if level() == Level::Ok { " idle" } else { "" };
         format!("o-who cut {}{idle}", level_class(level()))
     };
+
     view! {
         <tr data-testid="overview-queue" data-path=path.clone()>
             <td class="o-path mono">

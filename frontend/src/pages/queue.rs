@@ -40,6 +40,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("No queue at this path", "There is no page at this address.");
     };
+
     let limit = RwSignal::new(FIRST_ROWS);
     let queue_path = znode.clone();
     let view = use_view(move || View::Queue {
@@ -49,6 +50,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     });
     let queue = view.select(|detail: &QueueDetail| detail.queue.as_deref().cloned());
     let filter = Memo::new(move |_| filter_text(router).to_lowercase());
+
     let keys = Memo::new(move |_| {
         let filter = filter.read();
         let matching = |detail: &QueueDetail| {
@@ -60,10 +62,12 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         };
         view.read(matching).unwrap_or_default()
     });
+
     let loaded = view.select(|detail: &QueueDetail| detail.items.len());
     let handle = ListHandle::new();
     let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
     load_more_rows(limit, handle, move || (loaded.get(), depth()));
+
     // With a filter, load as many items as possible.
     Effect::new(move || {
         if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
@@ -77,6 +81,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         Some(queue) => recipe_disabled_reason(queue.hands_off.as_ref(), queue.confidence),
     });
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
+
     let findings = Memo::new(move |_| {
         queue
             .read()
@@ -84,6 +89,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             .map(|queue| queue.findings.clone())
             .unwrap_or_default()
     });
+
     let protection = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
     let explanation = view.select(|detail: &QueueDetail| {
         Some(detail.because.clone()).filter(|text| !text.is_empty())
@@ -91,10 +97,12 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let row = move |name: String, index: Signal<usize>| {
         row(context, keys, name, index, open_item, findings)
     };
+
     let clock = expect_context::<Stream>().clock;
     let is_past = Memo::new(move |_| clock.moment.with(Option::is_some));
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
     let filtered = Memo::new(move |_| !filter.read().is_empty());
+
     let state = Memo::new(move |_| {
         let rows = (
             keys.with(Vec::is_empty),
@@ -103,6 +111,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         );
         (view.is_ready(), queue.with(Option::is_some), rows)
     });
+
     let list = move || match state.get() {
         (true, false, _) => {
             absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
@@ -134,12 +143,14 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         }
         (false, ..) => loading_state(view, 8),
     };
+
     let truncated = move || {
         let shown = loaded.get();
         let depth = depth();
         (filtered.get() && depth as usize > shown)
             .then(|| view! { <p class="footnote">{text::searched_items(shown, depth)}</p> })
     };
+
     // Keep the tools while the number of rows changes, because they contain a text field.
     let exists = Memo::new(move |_| queue.read().is_some());
     let tools = move || {
@@ -158,6 +169,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             }
         })
     };
+
     let facts = move || {
         let queue = queue.read();
         let queue = queue.as_ref()?;
@@ -167,6 +179,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             queue.confidence,
         ))
     };
+
     view! {
         <section class="page" aria-label=path.clone() data-testid="queue-page">
             {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, (), dynamic(facts))}
@@ -208,11 +221,13 @@ fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bo
             !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
         })
     });
+
     let (preview, taken) = if is_dead_letter_queue {
         ("Reason", "Set aside")
     } else {
         ("Data", "Taken by")
     };
+
     view! {
         <div class="row head" role="row" aria-rowindex="1">
             <span class="c-mark" role="columnheader">
@@ -258,6 +273,7 @@ fn row(
     let name = StoredValue::new(name);
     let item = latest(move || context.item(&name.read_value()));
     let is_chosen = Memo::new(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
+
     let open = move || {
         let item = if is_chosen.get_untracked() {
             String::new()
@@ -266,6 +282,7 @@ fn row(
         };
         router.set_query("item", &item);
     };
+
     let chips = move || {
         let item = item.read();
         let item = item.as_ref()?;
@@ -273,26 +290,31 @@ fn row(
             view! { <span class="chip priority">"priority " {priority}</span> }
         });
         let delay = item.not_before.map(delay_chip);
+
         let taken = item.taken_by.map(|session| {
             view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
         });
+
         let from = item.dead_letter_origin.as_ref().map(|letter| {
             let from = path_suffix(letter.queue.as_str());
             view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
         });
         Some(view! { {taken} {priority} {delay} {from} })
     };
+
     let taken_by = Memo::new(move |_| {
         item.read()
             .as_ref()
             .and_then(|item| Some((item.taken_by?, item.owner.clone())))
     });
+
     let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
     let taken = move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
         (None, Some(at)) => age(at).into_any(),
         (None, None) => UNKNOWN.into_any(),
     };
+
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |range: bool| {
         context.selection.toggle(
@@ -301,6 +323,7 @@ fn row(
             &untrack(|| context.visible_items(keys)),
         );
     };
+
     let worst = Memo::new(move |_| {
         let findings = findings.read();
         let name = name.read_value();
@@ -312,11 +335,13 @@ fn row(
             .max_by_key(|finding| finding.severity);
         worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
     });
+
     let finding_mark = move || {
         worst.get().map(|(level, sentence)| {
             view! { <span title=sentence data-testid="member-finding">{level_mark(level)}</span> }
         })
     };
+
     let name = name.get_value();
     view! {
         <div
@@ -409,6 +434,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let item_name = name.clone();
     let item = Memo::new(move |_| context.item(&item_name));
     let full_data = RwSignal::new(None::<Result<Node, String>>);
+
     let load = Callback::new(move |()| {
         let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else {
             return;
@@ -418,6 +444,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
             let _ = full_data.try_set(Some(node.map_err(|error| error.message())));
         });
     });
+
     let data = move || {
         let (bytes, truncated) = match full_data.get() {
             Some(Ok(node)) => (node.data.0, node.truncated),
@@ -431,6 +458,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
                 (preview, is_longer)
             }),
         };
+
         ZnodeData {
             bytes,
             truncated,
@@ -438,16 +466,19 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
             ..ZnodeData::default()
         }
     };
+
     let failed = move || {
         let error = full_data.read().as_ref()?.as_ref().err()?.clone();
         Some(view! { <p class="warn">{error}</p> })
     };
+
     let gone = Memo::new(move |_| item.with(Option::is_none));
     let is_locked = Memo::new(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
     let label = name.clone();
     let title = name.clone();
     let menu_name = name.clone();
     let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
+
     view! {
         <aside class="item-panel" aria-label=label data-testid="peek">
             <header class="item-panel-head">
@@ -474,6 +505,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
 fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
+
     view! {
         <dl class="facts" data-testid="letter">
             <dt>"Reason"</dt>

@@ -73,6 +73,7 @@ pub(crate) fn Queues() -> impl IntoView {
         sort: sort.get(),
         limit,
     });
+
     let list = List {
         class: "t-queues",
         title: "Queues",

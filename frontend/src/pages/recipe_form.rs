@@ -72,6 +72,7 @@ impl RecipeForm {
         self.members.set(declaration.members.clone());
         self.readers
             .set(declaration.readers.clone().unwrap_or_default());
+
         self.capacity.set(
             declaration
                 .capacity
@@ -96,6 +97,7 @@ impl RecipeForm {
                 field.set(value.to_owned());
             }
         }
+
         let kind = text::DECLARED_KINDS
             .iter()
             .find(|(_, name, _)| route.get("kind") == Some(*name));
@@ -115,6 +117,7 @@ impl RecipeForm {
         ] {
             field.set(String::new());
         }
+
         self.kind.set(DeclaredKind::Mutex);
         self.identity.set(IdentityDecoder::Utf8);
         self.persistent.set(false);
@@ -128,6 +131,7 @@ impl RecipeForm {
         let typed = |field: RwSignal<String>| {
             Some(field.get().trim().to_owned()).filter(|text| !text.is_empty())
         };
+
         Some(Declaration {
             name: typed(self.name)?,
             path: typed(self.path)?,
@@ -177,11 +181,13 @@ pub(crate) fn recipe_form(
         let declaration = declaration.get();
         let cluster = router.cluster();
         request_number.update_value(|number| *number = number.wrapping_add(1));
+
         let own_number = request_number.try_get_value();
         let Some(declaration) = declaration else {
             state.set(TrialState::Incomplete);
             return;
         };
+
         state.update(|state| {
             *state = match std::mem::replace(state, TrialState::Incomplete) {
                 TrialState::Found(trial) | TrialState::Loading(Some(trial)) => {
@@ -190,6 +196,7 @@ pub(crate) fn recipe_form(
                 _ => TrialState::Loading(None),
             };
         });
+
         // Send only the last version, and ignore outdated responses.
         let is_last = move || request_number.try_get_value() == own_number;
         let try_recipe = move || {
@@ -205,6 +212,7 @@ pub(crate) fn recipe_form(
         };
         scoped_timeout(try_recipe, TYPING_DELAY);
     });
+
     view! {
         <div class="trial">
             {form_fields(form)}
@@ -227,6 +235,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         } else {
             NodeRef::new()
         };
+
         view! {
             <label class="form-field">
                 <span>{label}</span>
@@ -245,6 +254,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
             </label>
         }
     };
+
     let checkbox = |label: &'static str, help: Option<&'static str>, field: RwSignal<bool>| {
         view! {
             <label class="form-tick">
@@ -253,6 +263,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
             </label>
         }
     };
+
     let kind = Memo::new(move |_| form.kind.get());
     let kind_field = move || match kind.get() {
         DeclaredKind::ReadWrite => {
@@ -276,11 +287,13 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         .into_any(),
         _ => ().into_any(),
     };
+
     let is_lock = Memo::new(move |_| !is_queue(kind.get()));
     let help = Signal::derive(move || match kind.get() {
         DeclaredKind::PriorityQueue => text::MEMBERS_PRIORITY_HELP,
         _ => text::MEMBERS_HELP,
     });
+
     let pointer = move || {
         matches!(*form.identity.read(), IdentityDecoder::Json(_)).then(|| {
             input(
@@ -292,6 +305,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
             )
         })
     };
+
     view! {
         <form class="trial-form" on:submit=|event| event.prevent_default()>
             {input("Name", "billing-locks", None, form.name, "recipe-name")}
@@ -320,9 +334,11 @@ pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
             field.set(value.clone());
         }
     };
+
     let option = |(value, name, label): &'static (T, &'static str, &'static str)| {
         view! { <option value=*name prop:selected=move || *field.read() == *value>{*label}</option> }
     };
+
     view! {
         <label class="form-field">
             <span>{label}</span>
@@ -350,6 +366,7 @@ fn recognised_paths(trial: &RecipeTrial) -> impl IntoView + use<> {
     let shown = rows.len();
     let rest = (trial.paths as usize).saturating_sub(shown);
     let toml = trial.toml.clone();
+
     view! {
         <p class="trial-count" data-testid="trial-count">{label}</p>
         {(trial.protected > 0).then(|| view! {
@@ -373,10 +390,12 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     } else {
         holders.join(", ")
     };
+
     let current_recipe = matched
         .today
         .as_ref()
         .map_or_else(|| "not detected".to_owned(), recipe_summary);
+
     view! {
         <li class="match">
             <a class="link mono" href=router.live_href(Page::Tree(Some(target)))>{path_text(matched.path.as_str())}</a>
@@ -401,6 +420,7 @@ fn save_button(
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let is_saving = RwSignal::new(false);
+
     let disabled_reason = Memo::new(move |_| {
         let name = form.name.get().trim().to_owned();
         let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
@@ -410,6 +430,7 @@ fn save_button(
                 .find(|(existing, _)| *existing == name)?;
             (!is_own_name).then(|| text::name_taken(name, *is_saved))
         });
+
         let reason = cluster
             .action_disabled_reason("/", "declare_recipe")
             .or(name_taken);
@@ -421,10 +442,12 @@ fn save_button(
         });
         reason.or_else(|| state_reason.map(str::to_owned))
     });
+
     let press = move |_| {
         let Some(declaration) = declaration.get_untracked() else {
             return;
         };
+
         let replaced_name = form.edited_name.get_untracked();
         is_saving.set(true);
         spawn_local(async move {
@@ -444,9 +467,11 @@ fn save_button(
                 }
                 Err(error) => toasts.show_error(&error),
             }
+
             let _ = is_saving.try_set(false);
         });
     };
+
     view! {
         <p class="keep">
             <span title=move || disabled_reason.get()>

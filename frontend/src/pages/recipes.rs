@@ -22,16 +22,19 @@ pub(crate) fn Recipes() -> impl IntoView {
             let _ = recipes_result.try_set(Some(response));
         });
     };
+
     load();
     let form = RecipeForm::new();
     if let Some(route) = expect_context::<Router>().route_untracked() {
         form.prefill(&route);
     }
+
     let built_in = move || match &*recipes_result.read() {
         None => skeleton(10),
         Some(Err(error)) => load_error(error.clone(), load).into_any(),
         Some(Ok(recipes)) => recipe_catalogue(&recipes.known).into_any(),
     };
+
     let declared = move || match &*recipes_result.read() {
         None => skeleton(2),
         Some(Err(error)) => load_error(error.clone(), load).into_any(),
@@ -51,6 +54,7 @@ pub(crate) fn Recipes() -> impl IntoView {
                 .into_any()
         }
     };
+
     let existing_names = Memo::new(move |_| match &*recipes_result.read() {
         Some(Ok(recipes)) => {
             let names = recipes
@@ -63,12 +67,14 @@ pub(crate) fn Recipes() -> impl IntoView {
         }
         _ => Vec::new(),
     });
+
     let title = move || {
         form.edited_name().map_or_else(
             || "Declare a layout".to_owned(),
             |name| format!("Edit declared.{name}"),
         )
     };
+
     view! {
         <section class="page scrolls" aria-label="Recipes" data-testid="recipes-page">
             <header class="page-head"><h1>"Recipes"</h1></header>
@@ -115,6 +121,7 @@ fn declaration_row(
         view! { <span class="quiet" title=text::CONFIGURED_HINT>"from the configuration"</span> }
             .into_any()
     };
+
     view! {
         <li class="line declared" data-testid="declared-row" data-name=declaration.name.clone() data-kept=is_saved.to_string()>
             <span class="strong">{declaration.name.clone()}</span>
@@ -138,6 +145,7 @@ fn row_buttons(
     let declaration = StoredValue::new(declaration.clone());
     let edit = move |()| form.edit(&declaration.get_value());
     let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, load);
+
     let button = |testid: &'static str, verb: &'static str, press: Callback<()>| {
         view! {
             <button
@@ -153,6 +161,7 @@ fn row_buttons(
             </button>
         }
     };
+
     view! {
         <span class="row-buttons" title=disabled_reason>
             {button("recipe-change", "Edit", Callback::new(edit))}
@@ -173,6 +182,7 @@ fn remove_recipe(
         if let Err(error) = api::remove_recipe(&name).await {
             return toasts.show_error(&error);
         }
+
         let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, load));
         toasts.show(
             Level::Ok,
@@ -207,11 +217,13 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
             </tr>
         }
     };
+
     let group = |queues: bool| {
         let is_in_group =
             |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
         let rows: Vec<_> = recipes.iter().filter(is_in_group).map(row).collect();
         let title = if queues { "Queues" } else { "Locks" };
+
         (!rows.is_empty()).then(|| {
             view! {
                 <tbody>
@@ -221,6 +233,7 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
             }
         })
     };
+
     view! {
         <table class="catalogue" data-testid="catalogue">
             <thead>

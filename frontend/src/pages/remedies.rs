@@ -25,6 +25,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
                 .iter()
                 .any(|remedies| remedies.path == holder.path)
         };
+
         detail
             .holders
             .iter()
@@ -32,9 +33,11 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
             .map(|holder| holder.path.clone())
             .collect::<Vec<_>>()
     });
+
     let without_remedies = view.select(move |detail: &LockDetail| {
         detail.holders.len().saturating_sub(detail.remedies.len())
     });
+
     let content = move || {
         let lock = lock.clone();
         view! {
@@ -57,6 +60,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
             .find(|holder| holder.path == holder_path)
             .cloned()
     });
+
     let name = latest(move || member.read().as_ref().map(member_name));
     let holder_path = path.clone();
     let remedy = move |kind: RemedyKind| {
@@ -66,6 +70,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
                 .remedies
                 .iter()
                 .find(|remedies| remedies.path == holder_path)?;
+
             remedies
                 .remedies
                 .iter()
@@ -74,8 +79,10 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
         });
         remedy_row(lock, kind, remedy, member)
     };
+
     let rows: Vec<_> = REMEDY_KINDS.into_iter().map(remedy).collect();
     let path = path.to_string();
+
     view! {
         <details class="holder-remedies" data-testid="ladder" data-path=path.clone() open=open>
             <summary title=path.clone()>
@@ -102,10 +109,12 @@ fn remedy_row(
             .map(|remedy| remedy.why.clone())
             .unwrap_or_default()
     });
+
     let not_offered_chip =
         move || (!offered.get()).then(|| view! { <span class="chip">"not available"</span> });
     let facts = (kind == RemedyKind::Stop)
         .then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
+
     view! {
         <li class="remedy" class:refused=move || !offered.get() data-testid="rung" data-deed=json_name(&kind) data-offered=move || offered.get().to_string()>
             <div class="remedy-text">
@@ -124,6 +133,7 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
     let expiry = Memo::new(move |_| remedy.read().as_ref()?.expires);
     let ephemerals =
         Memo::new(move |_| remedy.read().as_ref().map_or(0, |remedy| remedy.ephemerals));
+
     let client_address = move || match client.get() {
         Some(client) => view! {
             <span data-testid="rung-client">{client.clone()}</span> " "
@@ -132,12 +142,14 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
         .into_any(),
         None => UNKNOWN.into_any(),
     };
+
     let expiry = move || {
         let expiry = expiry.get()?;
         Some(
             view! { <dt>"Session ends in"</dt><dd data-testid="rung-ends">{countdown(expiry)}</dd> },
         )
     };
+
     view! {
         <dl class="facts remedy-facts">
             <dt>"Client"</dt>
@@ -165,6 +177,7 @@ pub(crate) fn findings_with_cures(
             let cures = remaining.extract_if(.., |remedy| cures_finding(remedy, finding));
             finding_item(finding, cures.map(cure_row).collect_view())
         };
+
         let rows: Vec<_> = findings.read().iter().map(finding_with_cures).collect();
         view! {
             {(!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })}
@@ -189,6 +202,7 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
             .find(|member| Some(&member.path) == target.as_ref())
             .cloned()
     });
+
     let title = if remedy.offered {
         "Repair"
     } else {
@@ -196,12 +210,14 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     };
     let reason = remedy.why.clone();
     let offered = remedy.offered;
+
     let description = remedy.target.as_ref().map(|target| {
         format!(
             "Deletes only the znode `{}`. Its owner holds no lock.",
             target.path.name()
         )
     });
+
     let remedy = Memo::new(move |_| Some(remedy.clone()));
     view! {
         <div class="remedy cure" class:refused=!offered data-testid="cure" data-offered=offered.to_string()>

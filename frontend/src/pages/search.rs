@@ -75,6 +75,7 @@ pub(crate) fn Search() -> impl IntoView {
         (0, false) => State::NoMatch,
         _ => State::Rows,
     });
+
     let list = move || match state.get() {
         State::NoQuery => terms(),
         State::Searching => skeleton(12),
@@ -93,10 +94,12 @@ pub(crate) fn Search() -> impl IntoView {
             virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
         }
     };
+
     let progress = move || {
         let is_shown = matches!(state.get(), State::Searching | State::Rows);
         found.with(|found| (is_shown && found.searched > 0).then(|| text::search_progress(found)))
     };
+
     let more = move || {
         search.can_continue.get().then(|| {
             view! {
@@ -104,9 +107,11 @@ pub(crate) fn Search() -> impl IntoView {
             }
         })
     };
+
     let truncated = Memo::new(move |_| found.with(|found| found.truncated));
     // The button stays while the search starts again, so that it keeps the focus.
     let has_large_znodes = Memo::new(move |_| search.all_data.get() || truncated.get() > 0);
+
     let all_data = move || {
         has_large_znodes.get().then(|| {
             view! {
@@ -123,11 +128,13 @@ pub(crate) fn Search() -> impl IntoView {
             }
         })
     };
+
     let error = move || {
         search.error.get().map(
             |error| view! { <p class="footnote warn" role="alert" data-testid="search-error">{error}</p> },
         )
     };
+
     let large_znodes = move || {
         let partly_searched = Some(truncated.get())
             .filter(|count| *count > 0)
@@ -136,6 +143,7 @@ pub(crate) fn Search() -> impl IntoView {
             || view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> },
         )
     };
+
     let handle_arrow = move |event: web_sys::KeyboardEvent| {
         let is_handled = match event.key().as_str() {
             "ArrowDown" => focus_next_row(true),
@@ -146,6 +154,7 @@ pub(crate) fn Search() -> impl IntoView {
             event.prevent_default();
         }
     };
+
     view! {
         <section class="page" class:scrolls=move || state.get() != State::Rows aria-label="Search" data-testid="search-page" on:keydown=handle_arrow>
             <header class="page-head search-head">
@@ -177,6 +186,7 @@ fn row(found: SearchMatch, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let path = StoredValue::new(found.path.to_string());
     let open = move || router.open_page(Page::Tree(Some(path.get_value())));
+
     view! {
         <div class="row" {..row_attributes("search-row", index, open)} data-path=path.get_value()>
             {cells(COLUMNS, Arc::new(found))}
@@ -191,10 +201,12 @@ fn match_path(found: &SearchMatch) -> AnyView {
     let Some(name) = &found.name else {
         return path_text(path).into_any();
     };
+
     let parent = path
         .strip_suffix(found.path.name())
         .unwrap_or_default()
         .to_owned();
+
     view! {
         <span class="path" title=path.to_owned()>
             <span class="path-head">{parent}</span>

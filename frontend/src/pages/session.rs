@@ -25,6 +25,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         return view! { <section class="page">{error_state("Session not found", text::INVALID_SESSION_ID_BODY)}</section> }
             .into_any();
     };
+
     let view = use_view(move || View::Session {
         session: session_id,
     });
@@ -34,6 +35,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
     let own_znodes = view.select(|detail: &SessionDetail| detail.ephemerals.clone());
     let sources = view.select(|detail: &SessionDetail| detail.sources.clone());
     let state = Memo::new(move |_| (view.is_ready(), session.with(Option::is_some)));
+
     let body = move || match state.get() {
         (false, _) => loading_state(view, 8),
         (true, false) => absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY),
@@ -45,6 +47,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         }
         .into_any(),
     };
+
     // Not on the Waits page itself.
     let waits_link = move || {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
@@ -60,8 +63,10 @@ pub(crate) fn session_page(id: String) -> AnyView {
             || view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> },
         )
     };
+
     let title = view! { <h1 class="path-title mono">{id.clone()} <CopyButton value=id.clone() what="session ID"/></h1> };
     let facts = move || session.read().as_ref().map(client_facts);
+
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="session-page" data-session=id.clone()>
             {detail_head(title, dynamic(waits_link), dynamic(facts))}
@@ -82,6 +87,7 @@ fn client_facts(session: &Session) -> impl IntoView + use<> {
         connected,
         ..
     } = session.client_info.clone();
+
     view! {
         <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
         {client.map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
@@ -100,12 +106,14 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
                 .map(|millis| format_duration(millis.into())),
         )
     };
+
     let client = move || {
         session
             .read()
             .as_ref()
             .map(|session| session.client_info.clone())
     };
+
     let oldest = move || {
         session
             .read()
@@ -113,6 +121,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
             .filter(|session| session.ephemerals > 0)
             .map(|session| session.since)
     };
+
     view! {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
@@ -133,14 +142,17 @@ fn membership_section(
 ) -> impl IntoView {
     let holding = holder.is_some();
     let router = expect_context::<Router>();
+
     let key = |membership: &LockMembership| {
         (
             membership.lock.to_string(),
             membership.member.path.to_string(),
         )
     };
+
     let keys =
         move || memberships.with(|memberships| memberships.iter().map(key).collect::<Vec<_>>());
+
     let row = move |(lock, member): (String, String)| {
         let path = lock.clone();
         let membership = latest(move || {
@@ -149,17 +161,20 @@ fn membership_section(
             };
             memberships.read().iter().find(is_same).cloned()
         });
+
         let facts = move || {
             let LockMembership { member, kind, .. } = membership.get()?;
             Some(
                 view! { <span class="soft">{text::mode(member.mode).unwrap_or(text::lock_kind(kind))}</span> },
             )
         };
+
         let blocked = move || {
             let count = membership.read().as_ref()?.blocked;
             (holding && count > 0)
                 .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };
+
         let button = holding.then(|| release_membership(membership));
         view! {
             <li class="line" data-row="" tabindex="0" data-testid=if holding { "session-holds" } else { "session-waits" } data-path=lock.clone()>
@@ -177,6 +192,7 @@ fn membership_section(
             </li>
         }
     };
+
     let button = holder
         .map(|session| view! { <span class="more">{evict_button(session, memberships)}</span> });
     let is_empty = move || memberships.read().is_empty();
@@ -190,18 +206,21 @@ fn membership_section(
 fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) -> impl IntoView {
     let router = expect_context::<Router>();
     let all = RwSignal::new(false);
+
     let count = move || {
         session
             .read()
             .as_ref()
             .map_or(0, |session| session.ephemerals as usize)
     };
+
     let shown = move || {
         let limit = if all.get() {
             usize::MAX
         } else {
             INITIAL_ZNODES
         };
+
         own_znodes
             .read()
             .iter()
@@ -209,11 +228,13 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
             .map(ToString::to_string)
             .collect::<Vec<_>>()
     };
+
     let row = move |path: String| {
         view! {
             <li class="line"><a class="link mono grow" href=router.live_href(Page::Tree(Some(path.clone())))>{path_text(&path)}</a></li>
         }
     };
+
     let rest = move || {
         let loaded = own_znodes.read().len();
         let shown = loaded.min(if all.get() {
@@ -225,6 +246,7 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
         let can_show = !all.get() && loaded > INITIAL_ZNODES;
         (rest > 0).then(|| view! { <p class="footnote">{show_more(rest, all, can_show)}</p> })
     };
+
     let hint = move || (count() > 0).then_some("Deleted when the session ends.");
     let list = view! { <ul class="lines">{keyed_rows(shown, move |path, _| row(path))}</ul> {dynamic(rest)} };
     section(
@@ -247,6 +269,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
         };
         return view! { <p class="sources quiet" data-testid="sources">{text}</p> }.into_any();
     }
+
     let source_view = |source: &SessionSource| {
         let has_no_data = source.by == SourceKind::Nothing;
         view! {
@@ -257,12 +280,14 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             </span>
         }
     };
+
     // Servers often lack the same permission.
     let mut problems: Vec<&str> = sources
         .iter()
         .filter_map(|source| source.problem.as_deref())
         .collect();
     problems.dedup();
+
     let problem = |sentence: &str| {
         view! {
             <li class="problem">
@@ -271,6 +296,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             </li>
         }
     };
+
     let problems: Vec<_> = problems.into_iter().map(problem).collect();
     view! {
         <div class="sources" data-testid="sources">

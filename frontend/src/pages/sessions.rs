@@ -22,6 +22,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
                 _ => ("marker none", ""),
             })
         };
+
         view! {
             <span class=move || state().0 aria-hidden="true"></span>
             <span class="hidden-label">{dynamic(move || state().1)}</span>
@@ -34,12 +35,14 @@ const COLUMNS: &[Column<Row<Session>>] = &[
                 identity_name(session.identity.as_deref()).or(session.client_info.client.clone()),
             )
         };
+
         let is_disconnected = move || {
             session
                 .read()
                 .as_ref()
                 .is_some_and(|session| session.client_info.connected == Some(false))
         };
+
         let chip = move || {
             is_disconnected().then(
                 || view! { <span class="chip warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> },
@@ -103,6 +106,7 @@ pub(crate) fn Sessions() -> impl IntoView {
             .read(|list: &SessionList| list.sources.clone())
             .filter(|_| data.view.is_ready())
     });
+
     let list = List {
         class: "t-sessions",
         title: "Sessions",
@@ -151,6 +155,7 @@ fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> 
             .map(|session| locks(session).clone())
             .unwrap_or_default()
     });
+
     let view = move || {
         paths.with(|paths| match paths.as_slice() {
             [] => view! { <span class="quiet">{UNKNOWN}</span> }.into_any(),

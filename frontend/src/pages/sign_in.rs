@@ -22,6 +22,7 @@ pub(crate) fn SignIn() -> impl IntoView {
     document().set_title("Sign in · Zooscope");
     let method = RwSignal::new(None::<Result<LoginMethod, ApiError>>);
     let already_signed_in = RwSignal::new(false);
+
     let load_method = move || {
         method.set(None);
         spawn_local(async move {
@@ -37,11 +38,13 @@ pub(crate) fn SignIn() -> impl IntoView {
             }
         });
     };
+
     load_method();
     let content = move || {
         if already_signed_in.get() {
             return open_console_button();
         }
+
         method.with(|method| match method {
             None => skeleton(3),
             Some(Err(error)) => unavailable(
@@ -68,6 +71,7 @@ pub(crate) fn SignIn() -> impl IntoView {
             },
         })
     };
+
     view! {
         <main class="sign-in-page" data-testid="sign-in">
             <div class="sign-in-card">
@@ -102,6 +106,7 @@ fn password_form() -> impl IntoView {
     let user = NodeRef::<Input>::new();
     let password = NodeRef::<Input>::new();
     let submission = Submission::default();
+
     // Password managers may fill in fields without an event. Read the fields on submit.
     let read = move |field: NodeRef<Input>| {
         field
@@ -109,6 +114,7 @@ fn password_form() -> impl IntoView {
             .map(|field| field.value())
             .unwrap_or_default()
     };
+
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let body = LoginRequest {
@@ -123,6 +129,7 @@ fn password_form() -> impl IntoView {
             set_focus(empty_field.get_untracked());
             return;
         }
+
         submission.send(async move {
             api::sign_in(&body)
                 .await
@@ -131,8 +138,10 @@ fn password_form() -> impl IntoView {
             Ok(())
         });
     };
+
     // Browsers ignore `autofocus` after the page has loaded.
     Effect::new(move || set_focus(user.get()));
+
     view! {
         <form class="sheet-form sign-in-form" method="post" on:submit=submit aria-label="Sign in">
             <label>
@@ -176,6 +185,7 @@ fn password_form() -> impl IntoView {
 fn provider_link(start: &str) -> AnyView {
     let back = return_url(&window().location().search().unwrap_or_default());
     let href = format!("{start}?back={}", encode(&back, true));
+
     view! {
         <div class="sign-in-form">
             <p class="soft">"Sign in with your organisation's account."</p>

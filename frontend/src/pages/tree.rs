@@ -67,6 +67,7 @@ pub(crate) fn Tree() -> impl IntoView {
         .map(|route| route.cluster)
         .unwrap_or_default();
     let directories = OpenDirectories::new(cluster);
+
     let selected = Memo::new(move |_| match router.route()?.page {
         Page::Tree(path) => path,
         _ => None,
@@ -83,6 +84,7 @@ pub(crate) fn Tree() -> impl IntoView {
         focus: RwSignal::new(None),
         dialogs,
     };
+
     let order = sort_order();
     let filtered = filtered_directory(tree);
     let listing = Memo::new(move |_| Listing {
@@ -95,6 +97,7 @@ pub(crate) fn Tree() -> impl IntoView {
         let listing = listing.get();
         untrack(|| directories.set_listing(listing));
     });
+
     reveal_selected(tree, handle);
     Effect::new(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
@@ -106,6 +109,7 @@ pub(crate) fn Tree() -> impl IntoView {
         {
             return;
         }
+
         for (path, visible) in rows.read().visible_children(handle.range.get()) {
             untrack(|| directories.follow(&path, &visible));
         }
@@ -114,6 +118,7 @@ pub(crate) fn Tree() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let ready =
         Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
+
     let panel = move || match selected.get() {
         Some(path) => {
             let menu = TreeDialog::Menu(path.clone());
@@ -122,6 +127,7 @@ pub(crate) fn Tree() -> impl IntoView {
         }
         None => empty_state(Icon::TREE, "No znode selected", text::CHOOSE_BODY),
     };
+
     let dialog = move || match dialogs.get()? {
         TreeDialog::Menu(path) => Some(untrack(|| menu_dialog(dialogs, path))),
         TreeDialog::Create(parent) => Some(untrack(|| create_dialog(dialogs, parent))),
@@ -129,6 +135,7 @@ pub(crate) fn Tree() -> impl IntoView {
             Some(untrack(|| export_dialog(&path, move || dialogs.set(None))))
         }
     };
+
     view! {
         <div class="split tree-split" class:open=move || selected.get().is_some()>
             <section class="page" aria-label="Tree">
@@ -148,16 +155,19 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
         let parent = filtered.get_untracked().unwrap_or_else(|| "/".to_owned());
         dialogs.set(Some(TreeDialog::Create(parent)));
     };
+
     let search = move || {
         router
             .link(Page::Search)
             .with("q", &router.query("q"))
             .href()
     };
+
     let order = sort_order();
     let option = move |(sort, name, label): (ChildSort, &'static str, &'static str)| {
         view! { <option value=name prop:selected=move || order.get() == sort>{label}</option> }
     };
+
     view! {
         <header class="page-head">
             <h1>"Tree"</h1>
@@ -191,12 +201,14 @@ fn sort_order() -> Memo<ChildSort> {
 /// The selected znode, or its parent if it has no children. `None` until this is known.
 fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
     type Directory = (Option<String>, Option<String>);
+
     let router = expect_context::<Router>();
     let known = Memo::new(move |before: Option<&Directory>| {
         let selected = tree.selected.get();
         let Some(path) = selected.as_deref().filter(|path| *path != "/") else {
             return (selected, Some("/".to_owned()));
         };
+
         let directory = match tree.directories.child(path) {
             Some(child) if child.num_children == 0 => parent_path(path).map(str::to_owned),
             Some(_) => Some(path.to_owned()),
@@ -207,6 +219,7 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
         };
         (selected, directory)
     });
+
     let directory = Memo::new(move |_| known.get().1);
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
@@ -253,11 +266,13 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         }
         focus.set(path);
     });
+
     Effect::new(move || {
         let Some(path) = focus.get() else { return };
         let Some(index) = rows.read().position(&path) else {
             return;
         };
+
         let is_rendered = handle.range.read().contains(&index);
         // The list can only scroll after the rows are rendered.
         request_animation_frame(move || {
@@ -277,6 +292,7 @@ fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> S
         rows.position(path)
             .is_some_and(|index| range.contains(&index))
     };
+
     let path = selected
         .as_deref()
         .into_iter()

@@ -26,10 +26,12 @@ pub(crate) fn Waits() -> impl IntoView {
     let count = Memo::new(move |_| waits.read().sessions.len());
     let omitted = Memo::new(move |_| waits.read().left_out);
     let state = Memo::new(move |_| (view.is_ready(), count.get() == 0));
+
     let omitted_note = move || {
         let count = omitted.get();
         (count > 0).then(|| view! { <p class="footnote warn">{text::omitted_sessions(count)}</p> })
     };
+
     let body = move || match state.get() {
         (false, _) => loading_state(view, 10),
         (true, true) => absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY),
@@ -41,6 +43,7 @@ pub(crate) fn Waits() -> impl IntoView {
         }
         .into_any(),
     };
+
     let facts = move || {
         let edges = waits.read().edges.len() as u64;
         (state.get() == (true, false)).then(|| {
@@ -50,6 +53,7 @@ pub(crate) fn Waits() -> impl IntoView {
             }
         })
     };
+
     let overview = view! {
         <section class="page scrolls" aria-label="Waits" data-testid="waits-page">
             <header class="page-head">
@@ -74,6 +78,7 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
     let ordered = handle.stable_order(keys, || ());
     let count = Memo::new(move |_| ordered.read().keys.len());
     let row = move |key: EdgeKey, index: Signal<usize>| row(waits, key, index);
+
     view! {
         <section class="section waits-table">
             <header class="section-head">
@@ -101,6 +106,7 @@ fn head() -> AnyView {
 fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let (waiter, blocker, lock) = key.clone();
+
     let edge = latest(move || {
         waits
             .read()
@@ -109,6 +115,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
             .find(|edge| key_of(edge) == key)
             .cloned()
     });
+
     let name = move |session: SessionId| {
         let identity = Memo::new(move |_| {
             waits
@@ -120,6 +127,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
         });
         move || session_cell(session, identity.get().as_deref())
     };
+
     let select = move || router.set_query("session", &waiter.to_string());
     view! {
         <div

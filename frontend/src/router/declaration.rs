@@ -16,19 +16,23 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
     if lock.confidence != Confidence::Likely || lock.hands_off.is_some() {
         return None;
     }
+
     let prefix = |member: &Member| {
         member.sequence?;
         let end = member.name.len().checked_sub(SEQUENCE_DIGITS)?;
         member.name.get(..end).map(str::to_owned)
     };
+
     let mut prefixes = members.iter().map(prefix).collect::<Option<Vec<_>>>()?;
     prefixes.dedup();
+
     // The common part of the names is unknown with a single member.
     let prefix = match prefixes.as_slice() {
         [] => return None,
         [prefix] if members.len() > 1 => escape_regex(prefix),
         _ => ".*".to_owned(),
     };
+
     let allowed = |c: char| {
         if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') {
             c
@@ -36,10 +40,12 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
             '-'
         }
     };
+
     let name: String = lock.path.name().chars().take(64).map(allowed).collect();
     let route = Route::new(cluster, Page::Recipes)
         .with("name", &name)
         .with("path", lock.path.as_str());
+
     Some(route.with("kind", kind).with(
         "members",
         &format!("{prefix}(?<sequence>\\d{{{SEQUENCE_DIGITS}}})"),
@@ -87,6 +93,7 @@ mod tests {
             );
             route.get("members").unwrap().to_owned()
         };
+
         assert_eq!(
             pattern(&["a_0000000001", "b_0000000002"]),
             r".*(?<sequence>\d{10})"

@@ -24,6 +24,7 @@ impl Router {
             unsaved: RwSignal::new(false),
         };
         let _ = window_event_listener(leptos::ev::popstate, move |_| router.follow_history());
+
         let _ = window_event_listener_untyped("beforeunload", move |event| {
             if router.unsaved.get_untracked() {
                 event.prevent_default();
@@ -126,6 +127,7 @@ impl Router {
         let Some(route) = self.route_untracked() else {
             return;
         };
+
         let list = route.clone().list();
         if list.page == route.page {
             self.replace(list)
@@ -172,6 +174,7 @@ impl Router {
         let Ok(history) = window().history() else {
             return;
         };
+
         let href = route.href();
         let _ = if replace {
             history.replace_state_with_url(&JsValue::NULL, "", Some(&href))
@@ -187,6 +190,7 @@ impl Router {
         {
             return;
         }
+
         let anchor = closest_target(event, "a[href]");
         let Some(anchor) =
             anchor.and_then(|anchor| anchor.dyn_into::<web_sys::HtmlAnchorElement>().ok())
@@ -198,6 +202,7 @@ impl Router {
         {
             return;
         }
+
         if let Some(route) = Route::parse(&anchor.pathname(), &anchor.search()) {
             event.prevent_default();
             self.navigate(route);

@@ -86,6 +86,7 @@ impl BulkJobs {
         self.jobs.update(|jobs| {
             jobs.retain(|job| job.progress.digest != digest);
             let excess = (jobs.len() + 1).saturating_sub(MAX_JOBS);
+
             // Finished jobs are dropped before running ones.
             jobs.sort_by_key(|job| !job.progress.is_finished());
             jobs.drain(..excess);
@@ -97,6 +98,7 @@ impl BulkJobs {
                 toast: None,
             });
         });
+
         self.poll(cluster, digest, 0);
     }
 
@@ -111,6 +113,7 @@ impl BulkJobs {
     pub(crate) fn close(self) {
         let dialog = self.open.get_untracked();
         self.open.set(None);
+
         if let Some(BulkDialog::Job(digest)) = dialog
             && let Some(job) = untrack(|| self.job(&digest))
             && !job.progress.is_finished()
@@ -149,6 +152,7 @@ impl BulkJobs {
             let Some(job) = untrack(|| self.job(&digest)) else {
                 return;
             };
+
             let (after, wait) = match response {
                 Ok(mut progress) => {
                     let reported = progress.count.saturating_sub(progress.left);
@@ -165,6 +169,7 @@ impl BulkJobs {
                         job.results.extend(progress.results.drain(..).take(room));
                         job.progress = progress;
                     });
+
                     (next, wait)
                 }
                 Err(error) => {
@@ -178,6 +183,7 @@ impl BulkJobs {
                     (after, (!is_unknown).then_some(RETRY_INTERVAL))
                 }
             };
+
             match wait {
                 Some(wait) => set_timeout(move || self.poll(cluster, digest, after), wait),
                 None if self.open.get_untracked() == Some(BulkDialog::Job(digest.clone())) => {}
@@ -190,15 +196,18 @@ impl BulkJobs {
         let Some(job) = untrack(|| self.job(digest)) else {
             return;
         };
+
         if let Some(old_toast) = job.toast {
             self.toasts.dismiss(old_toast);
         }
+
         let progress = &job.progress;
         let level = match progress.is_finished() {
             false => Level::Watch,
             true if progress.done == progress.count => Level::Ok,
             true => Level::Warn,
         };
+
         let dialog_digest = digest.to_owned();
         let show =
             Callback::new(move |()| self.open.set(Some(BulkDialog::Job(dialog_digest.clone()))));

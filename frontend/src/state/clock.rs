@@ -24,6 +24,7 @@ impl Clock {
             offset: StoredValue::new(0),
             moment,
         };
+
         let tick = move || {
             clock
                 .present

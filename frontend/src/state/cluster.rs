@@ -33,6 +33,7 @@ impl ClusterState {
         let status = Memo::new(move |_| {
             connection_status(stream, history, &name.get(), info.get().as_ref())
         });
+
         let disabled_reason = Memo::new(move |_| {
             let read_only = stream
                 .server
@@ -58,6 +59,7 @@ impl ClusterState {
                 )),
             }
         });
+
         let unavailable = Memo::new(move |_| {
             let has_tree = matches!(
                 info.read().as_ref().map(|info| info.status),
@@ -65,12 +67,14 @@ impl ClusterState {
             );
             !has_tree && history.moment().is_none()
         });
+
         let has_evidence = Memo::new(move |_| {
             matches!(
                 status.get(),
                 ConnectionStatus::Live(_) | ConnectionStatus::Past { in_gap: false }
             )
         });
+
         provide_context(ClusterUnavailable(unavailable));
         Self {
             status,
@@ -108,6 +112,7 @@ fn connection_status(
         }
         ConnectionState::Open => {}
     }
+
     // The past can also be viewed without ZooKeeper.
     if let Some(moment) = stream.clock.moment.get() {
         return ConnectionStatus::Past {
@@ -117,9 +122,11 @@ fn connection_status(
     let Some(info) = info else {
         return ConnectionStatus::Connecting;
     };
+
     let stale_ms = stream
         .heartbeat(name)
         .and_then(|heartbeat| heartbeat.stale_ms);
+
     // The data also ages while the console is silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
     match info.status {

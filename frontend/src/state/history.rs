@@ -57,12 +57,14 @@ impl History {
         let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
         let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
         let tick = Memo::new(move |_| clock.present().0 / REFRESH_INTERVAL_MS);
+
         let range = Memo::new(move |before: Option<&TimeRange>| {
             tick.track();
             let now = untrack(|| clock.present());
             let at = clock.moment.get().unwrap_or(now);
             TimeRange::following(before, at, span.get(), now)
         });
+
         let map = RwSignal::new(None);
         let incidents = RwSignal::new(Vec::new());
         let history = Self {
@@ -76,6 +78,7 @@ impl History {
             recording_gaps: RwSignal::new(Vec::new()),
             error: RwSignal::new(None),
         };
+
         let request = Memo::new(move |_| {
             let route = router.route()?;
             let is_shown = route.page == Page::Overview || route.moment().is_some();
@@ -85,12 +88,14 @@ impl History {
                 by: by.get(),
             })
         });
+
         Effect::new(move |before: Option<Option<ChartRequest>>| {
             let next = request.get();
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
             if before.flatten().as_ref().map(rows) != next.as_ref().map(rows) {
                 history.map.set(None);
             }
+
             if let Some(next) = next.clone().filter(|_| !document().hidden()) {
                 history.load(next, request);
             }
@@ -109,8 +114,10 @@ impl History {
             if current.get_untracked().as_ref() != Some(&request) {
                 return;
             }
+
             self.incidents
                 .set(incidents.map(|page| page.items).unwrap_or_default());
+
             match map {
                 Ok(mut map) => {
                     // Without a recording, an empty column does not mean that no client waited.
@@ -118,6 +125,7 @@ impl History {
                         .map_or((Some(map.from), map.gaps.clone()), |period| {
                             (period.since, period.gaps)
                         });
+
                     if start.is_none_or(|start| start > map.from) {
                         let cause = text::NOTHING_RECORDED.to_owned();
                         let before_start = RecordingGap {
@@ -128,6 +136,7 @@ impl History {
                         gaps.insert(0, before_start.clone());
                         map.gaps.insert(0, before_start);
                     }
+
                     self.recording_gaps.set(gaps);
                     self.error.set(None);
                     self.map.set(Some(map));
@@ -199,6 +208,7 @@ impl History {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
+
         let is_rewound = route.rewound_to().is_some();
         let at = at.min(untrack(|| self.clock.present()));
         let next = route.with(MOMENT, &at.to_string());
@@ -229,6 +239,7 @@ impl History {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
+
         let at = route
             .rewound_to()
             .unwrap_or_else(|| untrack(|| self.clock.present()));

@@ -65,13 +65,16 @@ impl Permissions {
         if version == 0 || cluster.is_empty() {
             return None;
         }
+
         let key = (cluster, path.to_owned());
         let mut cache = self.cache.write_value();
         if cache.len() >= MAX_PATHS && !cache.contains_key(&key) {
             cache.clear();
         }
+
         let entry = cache.entry(key.clone()).or_default();
         let response = entry.response.clone();
+
         if entry.version != version {
             entry.version = version;
             drop(cache);
@@ -100,6 +103,7 @@ impl Permissions {
         let Some(key) = self.queue.write_value().pop_back() else {
             return;
         };
+
         self.requests_in_flight.update_value(|count| *count += 1);
         spawn_local(async move {
             let response = api::permissions(&key.0, &key.1).await;
@@ -109,6 +113,7 @@ impl Permissions {
                 .read_value()
                 .get(&key)
                 .map(|cached| cached.response.clone());
+
             match (signal, response) {
                 (Some(signal), Ok(response)) => signal.set(Some(response)),
                 _ => drop(self.cache.write_value().remove(&key)),

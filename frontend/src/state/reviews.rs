@@ -66,6 +66,7 @@ impl Review {
             .current_identity(plan)
             .or(self.seen.as_ref())
             .map(|seen| &seen.path);
+
         plan.identities
             .iter()
             .filter(|identity| Some(&identity.path) != seen)
@@ -116,6 +117,7 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
     else {
         return;
     };
+
     let response = api::plan(&cluster, &action).await;
     // The dialog may be closed or in another state now.
     let _ = stage.try_update(|stage| {
@@ -168,12 +170,14 @@ impl Reviews {
             toasts,
             user,
         };
+
         // Clear the progress when the mirror shows the change.
         Effect::new(move || {
             let is_visible = |cluster: &str, progress: &Progress| match progress {
                 Progress::WaitingForMirror(revision) => stream.revision(cluster) >= *revision,
                 Progress::Sent => false,
             };
+
             let all = reviews.progress;
             if all
                 .read()
@@ -184,6 +188,7 @@ impl Reviews {
                     .retain(|(cluster, _), progress| !is_visible(cluster, progress));
             }
         });
+
         reviews
     }
 
@@ -192,6 +197,7 @@ impl Reviews {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
+
         self.open.set(Some(Review {
             cluster: route.cluster,
             action,
@@ -210,6 +216,7 @@ impl Reviews {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
+
         let review = Review {
             cluster: route.cluster,
             action,
@@ -232,6 +239,7 @@ impl Reviews {
             .target()
             .and(seen.or(plan.identities.first()))
             .cloned();
+
         let cluster = request.cluster.clone();
         let subject = plan.subject.clone();
         self.open.set(Some(Review {
@@ -247,10 +255,12 @@ impl Reviews {
         let Some(plan) = stage.read_untracked().plan().cloned() else {
             return;
         };
+
         let is_retry = matches!(*stage.read_untracked(), Stage::ResultUnknown(..));
         stage.set(Stage::Working(plan.clone()));
         let key = (review.cluster.clone(), review.target_path().clone());
         self.progress.write().insert(key.clone(), Progress::Sent);
+
         spawn_local(async move {
             let next = match api::execute(&review.cluster, &plan.plan.digest, &request).await {
                 Ok(ExecuteResponse::AwaitsApproval(approval)) => {
@@ -261,6 +271,7 @@ impl Reviews {
                 Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
+
             if let Stage::Finished(ExecutionResult {
                 outcome: Outcome::Done,
                 revision,
@@ -273,6 +284,7 @@ impl Reviews {
             } else {
                 self.progress.write().remove(&key);
             }
+
             if let Some(unseen) = stage.try_set(next) {
                 self.show_toast(&review, unseen);
             }

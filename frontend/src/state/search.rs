@@ -84,6 +84,7 @@ impl ZnodeSearch {
                 scoped_timeout(start, TYPING_DELAY);
             }
         });
+
         search
     }
 
@@ -117,6 +118,7 @@ impl ZnodeSearch {
         let Some((cluster, text)) = self.query.try_get_untracked().filter(|_| is_current()) else {
             return;
         };
+
         let all_data = self.all_data.get_untracked();
         spawn_local(async move {
             let response =
@@ -124,6 +126,7 @@ impl ZnodeSearch {
             if !is_current() {
                 return;
             }
+
             match response {
                 Ok(page) => {
                     let next = page.next.clone();

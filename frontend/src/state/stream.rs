@@ -103,6 +103,7 @@ impl Stream {
         } else {
             "ws"
         };
+
         let host = location.host().unwrap_or_default();
         let url = format!(
             "{scheme}://{host}{}/stream",
@@ -204,6 +205,7 @@ impl Stream {
             inner.last_event_at.set(js_sys::Date::now());
             let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
             socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
+
             let listener = inner
                 .listener
                 .get_or_init(|| Closure::new(move |event| self.handle(&event)));
@@ -211,6 +213,7 @@ impl Stream {
             inner.socket.replace(Some(socket));
             Some(())
         });
+
         if opened.is_none() {
             self.handle_loss();
         }
@@ -219,6 +222,7 @@ impl Stream {
     fn handle(self, event: &Event) {
         self.inner
             .with_value(|inner| inner.last_event_at.set(js_sys::Date::now()));
+
         match event.type_().as_str() {
             "open" => self.inner.with_value(|inner| {
                 inner
@@ -248,6 +252,7 @@ impl Stream {
                 .failed_attempts
                 .replace(inner.failed_attempts.get().saturating_add(1))
         });
+
         let is_online = window().navigator().on_line();
         self.set_state(if is_online {
             ConnectionState::Lost
@@ -283,6 +288,7 @@ impl Stream {
             self.inner
                 .with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state))
         };
+
         let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
         let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
         let _ = window_event_listener(leptos::ev::visibilitychange, move |_| {
@@ -290,6 +296,7 @@ impl Stream {
                 self.retry_after(0);
             }
         });
+
         let detect_silence = move || {
             let silence =
                 js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
@@ -386,6 +393,7 @@ impl Stream {
                 .filter_map(|id| signals.get(&id).cloned())
                 .collect()
         });
+
         for signals in changed {
             signals.changed.notify();
             if signals.refusal.with_untracked(Option::is_some) {
@@ -495,6 +503,7 @@ pub(crate) fn use_cluster_view(
         requested_id: RwSignal::new(None),
         unavailable,
     };
+
     let wanted = Memo::new(move |_| {
         let (cluster, view) = view()?;
         let at = if has_past(&view) {
@@ -504,21 +513,25 @@ pub(crate) fn use_cluster_view(
         };
         Some((cluster, view, at))
     });
+
     Effect::new(move || {
         let next = wanted
             .get()
             .map(|(cluster, view, at)| stream.subscribe(&cluster, view, at));
         let previous = handle.requested_id.get_untracked();
         handle.requested_id.set(next);
+
         // End requests that were never shown. The visible one ends when its successor has content.
         let shown = handle.shown_id.get_untracked();
         if let Some(previous) = previous.filter(|previous| shown != Some(*previous)) {
             stream.unsubscribe(previous);
         }
     });
+
     Effect::new(move || {
         let requested = handle.requested_id.get();
         let shown = handle.shown_id.get_untracked();
+
         // If the request is refused, show the reason instead of the old content.
         let is_ready = || shown.is_none() || requested.is_none_or(|id| stream.is_answered(id));
         if requested != shown && is_ready() {
@@ -528,6 +541,7 @@ pub(crate) fn use_cluster_view(
             }
         }
     });
+
     on_cleanup(move || {
         let shown = handle.shown_id.try_get_untracked().flatten();
         let requested = handle.requested_id.try_get_untracked().flatten();

@@ -44,6 +44,7 @@ impl Theme {
             // Without storage the theme is still applied.
             let _ = storage.set_item(STORAGE_KEY, self.name());
         }
+
         if let Some(root) = document().document_element() {
             let _ = match self {
                 Self::System => root.remove_attribute("data-theme"),

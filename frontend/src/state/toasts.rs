@@ -54,6 +54,7 @@ impl Toasts {
             let excess = shown.len().saturating_sub(MAX_TOASTS);
             shown.drain(..excess);
         });
+
         if level == Level::Ok {
             set_timeout(move || self.dismiss(id), Duration::from_secs(seconds));
         }

@@ -30,6 +30,7 @@ impl CurrentUser {
             version: RwSignal::new(0),
             clock: stream.clock,
         };
+
         let connected = Memo::new(move |_| stream.connection.get() == ConnectionState::Open);
         Effect::new(move || {
             connected.track();
@@ -37,6 +38,7 @@ impl CurrentUser {
             stream.connection_losses.track();
             user.refresh();
         });
+
         // The browser may restore a page of a user who has signed out.
         let _ = window_event_listener_untyped("pageshow", move |event| {
             let restored = js_sys::Reflect::get(event.unchecked_ref(), &"persisted".into());
@@ -132,6 +134,7 @@ impl CurrentUser {
         let Some(Ok(mut requests)) = self.approvals() else {
             return Vec::new();
         };
+
         requests.retain(|request| {
             request.cluster == cluster
                 && request.plan.digest == digest
@@ -145,12 +148,14 @@ impl CurrentUser {
         let Some(Ok(requests)) = self.approvals() else {
             return 0;
         };
+
         let approver = self.with(|session| session.approver).unwrap_or(false);
         let is_pending = |request: &&ApprovalBody| match request.state {
             ApprovalState::Waiting => approver && !self.is_own_request(request),
             ApprovalState::Approved => self.is_own_request(request),
             ApprovalState::Rejected => false,
         };
+
         requests
             .iter()
             .filter(|request| !request.changed)

@@ -84,6 +84,7 @@ pub fn as_sentence(reason: &str) -> String {
         .into_iter()
         .flat_map(char::to_uppercase)
         .collect();
+
     let end = if reason.is_empty() || reason.ends_with('.') {
         ""
     } else {

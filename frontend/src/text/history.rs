@@ -90,6 +90,7 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
     let Some(moment) = moment else {
         return "No data.".to_owned();
     };
+
     let held = match moment.holders.as_slice() {
         [] => "The lock is free.".to_owned(),
         [one] => format!(
@@ -104,6 +105,7 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
             )
         }
     };
+
     let longest = format_duration(moment.longest_wait_ms);
     match moment.waiters {
         0 => held,
@@ -145,12 +147,14 @@ mod tests {
             lock_moment(Some(&LockMoment::default())),
             "The lock is free."
         );
+
         let moment = LockMoment {
             holders: vec!["ann".to_owned()],
             held_ms: 210_000,
             waiters: 19,
             longest_wait_ms: 206_000,
         };
+
         assert_eq!(
             lock_moment(Some(&moment)),
             "ann has held the lock for 3m 30s. 19 clients wait, the longest for 3m 26s."

@@ -93,6 +93,7 @@ pub fn decision(request: &ApprovalBody) -> Option<String> {
     } else {
         "approved"
     };
+
     Some(match &request.decided_why {
         Some(reason) => format!("{by} {verb} it: {reason}"),
         None => format!("{by} {verb} it."),

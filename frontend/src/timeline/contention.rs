@@ -17,6 +17,7 @@ pub fn heat_shapes(blocked: &[u64], column_ms: u64) -> Vec<Shape> {
         0 => 0,
         blocked => 1 + bounds.iter().filter(|bound| blocked >= *bound).count(),
     };
+
     let shape = |(index, class): (usize, &&'static str)| {
         let shown = index + 1;
         let height = shown as f64 / LEVEL_CLASSES.len() as f64;
@@ -25,6 +26,7 @@ pub fn heat_shapes(blocked: &[u64], column_ms: u64) -> Vec<Shape> {
             .map(|blocked| if level(blocked) == shown { height } else { 0.0 });
         (*class, columns(heights))
     };
+
     LEVEL_CLASSES
         .iter()
         .enumerate()
@@ -58,6 +60,7 @@ mod tests {
                 .map(|(class, _)| class)
                 .collect()
         };
+
         assert_eq!(classes(0), [""; 0]);
         assert_eq!(classes(1), ["heat-1"]);
         assert_eq!(classes(30_000), ["heat-2"]);

@@ -67,6 +67,7 @@ pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
             .or_default()
             .push(contender);
     }
+
     let mut lanes: Vec<(Timestamp, Lane)> = clients
         .into_iter()
         .map(|(client, contenders)| {
@@ -80,6 +81,7 @@ pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
         })
         .collect();
     lanes.sort_by_key(|(joined, _)| *joined);
+
     lanes.into_iter().map(|(_, lane)| lane).collect()
 }
 
@@ -101,6 +103,7 @@ fn lane(
         let long_since = threshold.map_or(end, |threshold| {
             Timestamp(joined.0.saturating_add(threshold))
         });
+
         if joined < end {
             lane.waits
                 .extend(without_gaps((joined, end.min(long_since)), &timeline.gaps));
@@ -109,10 +112,12 @@ fn lane(
             lane.long_waits
                 .extend(without_gaps((long_since, end), &timeline.gaps));
         }
+
         let holds = hold(contender, now).into_iter();
         lane.holds
             .extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
     }
+
     lane
 }
 
@@ -151,18 +156,21 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
         .iter()
         .map(|contender| wait(contender, now))
         .collect();
+
     let blocked = |hold: Span| {
         waits
             .iter()
             .map(move |wait| overlap(hold, *wait))
             .filter(|millis| *millis > 0)
     };
+
     let holds = timeline
         .contenders
         .iter()
         .filter_map(|contender| Some((contender, hold(contender, now)?)));
     let (contender, span) = holds.max_by_key(|(_, span)| blocked(*span).sum::<u64>())?;
     let waiters = blocked(span).count();
+
     (waiters > 0).then(|| WorstHold {
         client: contender_name(contender),
         span,
@@ -181,6 +189,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     if in_gap {
         return None;
     }
+
     let present = timeline.contenders.iter().filter(|contender| {
         contender.joined <= at && contender.ended.is_none_or(|ended| at < ended)
     });
@@ -199,6 +208,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
             }
         }
     }
+
     Some(moment)
 }
 
@@ -213,11 +223,13 @@ pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timesta
     let changes = waits.flat_map(|(start, end)| [(start.max(range.0), 1), (end.min(range.1), -1)]);
     let mut changes: Vec<(Timestamp, i32)> = changes.collect();
     changes.sort_unstable();
+
     let mut waiters = 0;
     let periods = changes.windows(2).map(|pair| {
         waiters += pair[0].1;
         (waiters, length((pair[0].0, pair[1].0)), Reverse(pair[0].0))
     });
+
     let busy = periods.filter(|(waiters, length, _)| *waiters > 0 && *length > 0);
     let (_, length, Reverse(start)) = busy.max()?;
     Some(Timestamp(start.0 + length as i64 / 2))
@@ -336,6 +348,7 @@ mod tests {
             (&["ann".to_owned()][..], 250)
         );
         assert_eq!((moment.waiters, moment.longest_wait_ms), (2, 150));
+
         assert_eq!(
             lock_at(&timeline(), Timestamp(50)),
             Some(LockMoment::default())
@@ -350,6 +363,7 @@ mod tests {
             ..timeline()
         };
         assert_eq!(busiest_moment(&later, NOW), Some(Timestamp(775)));
+
         let uncontended = LockTimeline {
             from: Timestamp(900),
             ..timeline()

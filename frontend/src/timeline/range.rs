@@ -105,12 +105,14 @@ impl TimeRange {
             .unwrap_or(LONGEST_INTERVAL_MS);
         let offset = offset_minutes * MINUTE_MS;
         let first = ((self.from.0 + offset).div_euclid(interval) + 1) * interval - offset;
+
         // The day, the time, or the time with seconds.
         let part = match interval {
             DAY_MS.. => 5..10,
             MINUTE_MS.. => 11..16,
             _ => 11..19,
         };
+
         let ticks = (0..count).map(|index| Timestamp(first + index * interval));
         let label = |tick: Timestamp| {
             let time = format_timestamp(tick.0, offset_minutes);
@@ -119,6 +121,7 @@ impl TimeRange {
                 time.get(part.clone()).unwrap_or_default().to_owned(),
             )
         };
+
         ticks
             .take_while(|tick| *tick < self.to)
             .map(label)
@@ -147,6 +150,7 @@ mod tests {
                 to: NOW
             }
         );
+
         let old = follow(None, 100);
         assert_eq!(
             old,
@@ -158,6 +162,7 @@ mod tests {
         assert_eq!(follow(Some(&old), 90), old);
         assert_eq!(follow(Some(&old), 87).to, hours_ago(75));
         assert_eq!(follow(Some(&old), 0).to, NOW);
+
         assert_eq!(
             TimeRange::following(Some(&old), hours_ago(100), HOUR_MS, NOW).span_ms(),
             HOUR_MS
@@ -199,6 +204,7 @@ mod tests {
             let ticks = TimeRange::ending_at(NOW, span).ticks(6, offset);
             ticks.into_iter().map(|(_, label)| label).collect()
         };
+
         assert_eq!(labels(DAY_MS, 0), ["06:00", "12:00", "18:00", "00:00"]);
         assert_eq!(labels(DAY_MS, 330), ["12:00", "18:00", "00:00", "06:00"]);
         assert_eq!(labels(7 * DAY_MS, 0), ["02-26", "02-28", "03-02", "03-04"]);

@@ -32,6 +32,7 @@ fn add_rectangle(path: &mut String, (left, right): (f64, f64), (top, bottom): (f
 pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     let mut path = String::new();
     let mut add = |sides| add_rectangle(&mut path, sides, (BAR_TOP, BAR_BOTTOM));
+
     // Neighbours that are too narrow to tell apart.
     let mut block: Option<(f64, f64)> = None;
     for (start, end) in spans
@@ -56,6 +57,7 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
             }
         };
     }
+
     if let Some(block) = block {
         add(block);
     }
@@ -74,6 +76,7 @@ pub fn columns(heights: impl ExactSizeIterator<Item = f64>) -> String {
             (HEIGHT * (1.0 - height), HEIGHT),
         );
     }
+
     path
 }
 
@@ -92,6 +95,7 @@ pub fn gap_sides(range: TimeRange, gaps: &[RecordingGap]) -> Vec<(f64, f64)> {
             range.position(gap.until.unwrap_or(range.to)),
         )
     };
+
     gaps.iter()
         .map(sides)
         .filter(|(left, right)| left < right)
@@ -139,6 +143,7 @@ mod tests {
             .map(|index| span(index * 2, index * 2 + 1))
             .collect();
         assert_eq!(bars(RANGE, &short), "M0.0 4.0H199.0V16.0H0.0z");
+
         let long = [span(0, 100), span(100, 200)];
         assert_eq!(
             bars(RANGE, &long),

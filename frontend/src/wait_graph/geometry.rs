@@ -27,6 +27,7 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
     } else {
         BACK_EDGE_DEPTH
     };
+
     (
         x + NODE_WIDTH + MARGIN,
         y + NODE_HEIGHT + MARGIN + extra_height,
@@ -43,6 +44,7 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
         let to = bx + NODE_WIDTH / 2.0;
         let bottom = wy + NODE_HEIGHT;
         let top = by + NODE_HEIGHT;
+
         // Between two rows.
         let bottom_line = bottom.max(top) + BACK_EDGE_DEPTH;
         let path = format!(
@@ -55,6 +57,7 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
         );
         return (path, ((from + to) / 2.0, bottom_line + 4.0));
     }
+
     let from_y = wy + NODE_HEIGHT / 2.0;
     let to_y = by + NODE_HEIGHT / 2.0;
     let to_x = bx + NODE_WIDTH + 3.0;
@@ -96,6 +99,7 @@ impl PanZoom {
         } else {
             1.0
         };
+
         Self {
             scale,
             ..Self::IDENTITY
@@ -137,6 +141,7 @@ impl PanZoom {
                 0.0
             }
         };
+
         self.panned((
             shift(x, NODE_WIDTH, self.x, window.0),
             shift(y, NODE_HEIGHT, self.y, window.1),
@@ -150,6 +155,7 @@ pub fn truncate_middle(name: &str, max_length: usize) -> String {
     if count <= max_length {
         return name.to_owned();
     }
+
     let tail = max_length / 2;
     let head: String = name
         .chars()

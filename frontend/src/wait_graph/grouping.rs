@@ -28,10 +28,12 @@ pub fn build_diagram(
         pinned: deadlocked.clone().chain(selected).collect(),
         ..Grouping::default()
     };
+
     for edge in &graph.edges {
         grouping.waits.entry(edge.waiter).or_default().push(edge);
         grouping.blocks.entry(edge.blocker).or_default().push(edge);
     }
+
     grouping.group_chains();
     grouping.group_leaves(graph);
 
@@ -39,11 +41,13 @@ pub fn build_diagram(
         Some(group) if !expanded.contains(group) => group.clone(),
         _ => Node::Session(session),
     };
+
     let mut diagram = Diagram {
         deadlocked: deadlocked.map(Node::Session).collect(),
         ..Diagram::default()
     };
     diagram.deadlocked.sort();
+
     let mut shown = BTreeSet::new();
     for node in &graph.sessions {
         let key = shown_node(node.session);
@@ -54,10 +58,12 @@ pub fn build_diagram(
                 .or_default()
                 .push(node.session);
         }
+
         if shown.insert(key.clone()) {
             diagram.nodes.push(key);
         }
     }
+
     let mut edges: BTreeMap<(Node, Node, String), Edge> = BTreeMap::new();
     for edge in &graph.edges {
         let from = shown_node(edge.blocker);
@@ -66,6 +72,7 @@ pub fn build_diagram(
         if from == to || !shown.contains(&from) || !shown.contains(&to) {
             continue;
         }
+
         let new_edge = Edge {
             from: from.clone(),
             to: to.clone(),
@@ -73,12 +80,14 @@ pub fn build_diagram(
             held: edge.held,
             any: edge.any,
         };
+
         edges
             .entry((from, to, lock))
             .and_modify(|existing| existing.held |= edge.held)
             .or_insert(new_edge);
     }
     diagram.edges = edges.into_values().collect();
+
     diagram
 }
 
@@ -113,6 +122,7 @@ impl<'a> Grouping<'a> {
                 .is_some_and(|(before, _)| before.lock == edge.lock);
             !is_inside && self.chain_link(edge.waiter).is_some()
         });
+
         for head in heads {
             let mut members = Vec::new();
             let mut session = head.waiter;
@@ -122,6 +132,7 @@ impl<'a> Grouping<'a> {
                 let Some(after) = after else { break };
                 session = after.waiter;
             }
+
             self.add_group(&members, &Node::Group(head.blocker, head.lock.to_string()));
         }
     }
@@ -132,6 +143,7 @@ impl<'a> Grouping<'a> {
         for node in &graph.sessions {
             let waits = self.waits.get(&node.session).map_or(&[][..], Vec::as_slice);
             let Some(first) = waits.first() else { continue };
+
             let one_lock = waits.iter().all(|edge| edge.lock == first.lock);
             if one_lock
                 && !self.blocks.contains_key(&node.session)
@@ -145,6 +157,7 @@ impl<'a> Grouping<'a> {
                     .push(node.session);
             }
         }
+
         for ((blockers, lock), mut waiters) in groups {
             waiters.sort_by_key(|session| (self.waits[session][0].since, *session));
             if let Some(first) = blockers.first() {
@@ -210,6 +223,7 @@ mod tests {
                 .len(),
             21
         );
+
         assert_eq!(
             build_diagram(&chain(20), &BTreeSet::new(), Some(SessionId(9)))
                 .nodes
@@ -224,6 +238,7 @@ mod tests {
         edges.push((50, 5, "b"));
         let diagram = collapsed(&graph_of_edges(&edges));
         assert!(visible_sessions(&diagram).contains(&5));
+
         assert!(
             diagram
                 .groups
@@ -248,6 +263,7 @@ mod tests {
                 .collect::<Vec<_>>(),
         );
         assert_eq!(collapsed(&cycle).nodes.len(), 12);
+
         for node in &mut cycle.sessions {
             node.deadlocked = true;
         }

@@ -26,6 +26,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
             }
         }
     }
+
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
     for node in &preorder {
         for edge in outgoing
@@ -37,6 +38,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
             blocker.entry(&edge.to).or_insert(node);
         }
     }
+
     for node in &preorder {
         if !grid.cells.contains_key(*node) {
             let blocker_row = blocker
@@ -46,6 +48,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
             grid.place_new(node, column[*node], blocker_row);
         }
     }
+
     let size = |read: fn(&Cell) -> usize| {
         grid.cells
             .values()
@@ -53,6 +56,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
             .max()
             .unwrap_or(0)
     };
+
     Layout {
         columns: size(|cell| cell.column),
         rows: size(|cell| cell.row),
@@ -71,9 +75,11 @@ fn depth_first<'a>(
     let mut back_edges = BTreeSet::new();
     let mut on_path: HashSet<&Node> = HashSet::new();
     let mut seen: HashSet<&Node> = HashSet::new();
+
     // Start a cycle at its smallest session, so that the layout is stable.
     let mut by_session: Vec<&Node> = diagram.nodes.iter().collect();
     by_session.sort();
+
     let mut stack: Vec<(&Node, usize)> = Vec::new();
     let first = diagram
         .deadlocked
@@ -83,15 +89,18 @@ fn depth_first<'a>(
         if !seen.insert(start) {
             continue;
         }
+
         preorder.push(start);
         on_path.insert(start);
         stack.push((start, 0));
+
         while let Some((node, edge_index)) = stack.pop() {
             let Some(edge) = outgoing.get(node).and_then(|edges| edges.get(edge_index)) else {
                 on_path.remove(node);
                 topological.push(node);
                 continue;
             };
+
             stack.push((node, edge_index + 1));
             if on_path.contains(&edge.to) {
                 back_edges.insert(*edge);
@@ -103,6 +112,7 @@ fn depth_first<'a>(
         }
     }
     topological.reverse();
+
     (preorder, topological, back_edges)
 }
 
@@ -125,6 +135,7 @@ fn columns<'a>(
             *column = (*column).max(own_column + 1);
         }
     }
+
     columns
 }
 
@@ -180,6 +191,7 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
             }
         }
     }
+
     found
 }
 
@@ -196,6 +208,7 @@ pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Optio
             _ => None,
         }
     };
+
     let candidates = layout
         .cells
         .iter()
@@ -274,6 +287,7 @@ mod tests {
         for node in &mut graph.sessions {
             node.deadlocked = (1..=3).contains(&node.session.0);
         }
+
         let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), None), None);
         assert_eq!(
             [1, 3, 2].map(|session| cell(&layout, session)),
@@ -345,12 +359,14 @@ mod tests {
             (4, 3, "b"),
             (9, 8, "d"),
         ]);
+
         let sessions = |key| {
             transitive_waiters(&diagram, &node(key))
                 .into_iter()
                 .filter_map(|key| key.session())
                 .count()
         };
+
         assert_eq!(sessions(1), 4);
         assert_eq!(sessions(4), 1);
         assert_eq!(sessions(8), 2);

@@ -30,6 +30,7 @@ impl Child {
 
     fn spawn_with_watchdog(command: &mut Command, directory: Option<&Path>) -> io::Result<Self> {
         use std::os::unix::process::CommandExt as _;
+
         let process = command.process_group(0).spawn()?;
         let mut child = Self {
             process,
@@ -49,6 +50,7 @@ impl Child {
             .process_group(0)
             .spawn()?;
         child.watchdog = Some(watchdog);
+
         Ok(child)
     }
 
@@ -131,6 +133,7 @@ mod tests {
         let mut child =
             Child::spawn_in(Command::new("sleep").arg("600"), directory.path()).unwrap();
         assert!(child.exit_status().unwrap().is_none());
+
         // The same happens when the owner is killed.
         drop(child.watchdog.as_mut().unwrap().stdin.take());
         let status = child.process.wait().unwrap();
@@ -146,6 +149,7 @@ mod tests {
         command
             .args(["-c", "sleep 600 & wait"])
             .stdout(Stdio::piped());
+
         let mut child = Child::spawn(&mut command).unwrap();
         let mut output = child.process().stdout.take().unwrap();
         child.kill();

@@ -46,6 +46,7 @@ impl Clients {
             stop,
             tasks,
         } = self.clone();
+
         let name = name.into();
         tasks.spawn(stop.run_until_cancelled_owned(async move {
             loop {
@@ -61,6 +62,7 @@ impl Clients {
                 {
                     tracing::debug!(client = name, %error, "restarting a client of the demo");
                 }
+
                 tokio::time::sleep(RECONNECT_PAUSE).await;
             }
         }));

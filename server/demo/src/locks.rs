@@ -30,6 +30,7 @@ struct Turns {
 pub(crate) fn start(clients: &Clients) {
     const CURATOR: NodeNames = NodeNames::Curator("lock-");
     const LATCH: NodeNames = NodeNames::Curator("latch-");
+
     let minutes = |minutes: u64| Duration::from_secs(60 * minutes);
     let millis = Duration::from_millis;
     let groups = [
@@ -90,6 +91,7 @@ pub(crate) fn start(clients: &Clients) {
             millis(2_000),
         ),
     ];
+
     for (name, count, path, names, hold, pause) in groups {
         for number in 1..=count {
             let turns = Turns {
@@ -129,9 +131,11 @@ async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
             LockPrefix::new_custom(format!("{path}/{}-{name}", client.name), name)?
         }
     };
+
     let options = LockOptions::new(Acls::anyone_all())
         .with_ancestor_options(CreateMode::Persistent.with_acls(Acls::anyone_all()))?;
     client.log_lock("waits", path, None);
+
     let lock = client
         .zookeeper
         .lock(prefix, client.name.as_bytes(), options)
@@ -139,11 +143,13 @@ async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
     let node = lock.lock_path().to_owned();
     client.log_lock("acquired", path, Some(&node));
     tokio::time::sleep(hold).await;
+
     // The library does not watch its own znode, which may have been released by force.
     if client.zookeeper.check_stat(&node).await?.is_none() {
         client.log_lock("lost", path, Some(&node));
         return Ok(());
     }
+
     drop(lock);
     client.log_lock("released", path, Some(&node));
     Ok(())

@@ -28,12 +28,14 @@ pub(crate) fn start(clients: &Clients) {
         .await?;
         produce(&client, WEBHOOKS, "delivery", millis(800)).await
     });
+
     for number in 1..=2 {
         clients.spawn(
             format!("webhook-sender-{number:02}"),
             move |client| async move { consume(&client, WEBHOOKS, None, millis(1_200)).await },
         );
     }
+
     clients.spawn("import-portal", move |client| async move {
         produce(&client, IMPORTS, "spreadsheet", millis(7_000)).await
     });
@@ -44,6 +46,7 @@ pub(crate) fn start(clients: &Clients) {
     clients.spawn("audit-writer", move |client| async move {
         produce(&client, AUDIT_QUEUE, "entry", millis(1_000)).await
     });
+
     clients.spawn("audit-shipper", move |client| async move {
         client.create_directory(AUDIT_QUEUE).await?;
         loop {
@@ -74,8 +77,10 @@ async fn produce(
             )
             .await?;
         }
+
         tokio::time::sleep(interval).await;
     }
+
     Ok(())
 }
 
@@ -88,6 +93,7 @@ async fn put(client: &Client, queue: &str, item: &str) -> Result<(), Error> {
         .create(&prefix, &encode_item(item.as_bytes()), &options)
         .await?;
     client.log_item("enqueued", queue, &format!("{prefix}{sequence}"));
+
     Ok(())
 }
 
@@ -124,6 +130,7 @@ async fn consume_one(
     let zookeeper = &client.zookeeper;
     let mut names = zookeeper.list_children(queue).await?;
     names.sort_unstable();
+
     for name in names {
         let item = format!("{queue}/{name}");
         let lock = locks.map(|locks| format!("{locks}/{name}"));
@@ -138,6 +145,7 @@ async fn consume_one(
                 Err(error) => return Err(error),
             }
         }
+
         let result = process(client, queue, &item, lock.is_some(), work_time).await;
         if let Some(lock) = &lock {
             match zookeeper.delete(lock, None).await {
@@ -145,6 +153,7 @@ async fn consume_one(
                 Err(error) => return Err(error),
             }
         }
+
         match result {
             Ok(()) => return Ok(true),
             // Another consumer or an operator has taken it.
@@ -152,6 +161,7 @@ async fn consume_one(
             Err(error) => return Err(error),
         }
     }
+
     Ok(false)
 }
 
@@ -170,6 +180,7 @@ async fn process(
     if !locked && !fails {
         zookeeper.delete(item, None).await?;
     }
+
     client.log_item("took", queue, item);
     tokio::time::sleep(work_time).await;
     if fails {
@@ -181,6 +192,7 @@ async fn process(
         client.log_item("failed", queue, item);
         return Ok(());
     }
+
     if locked {
         zookeeper.delete(item, None).await?;
     }

@@ -82,6 +82,7 @@ impl Workload {
         locks::start(&clients);
         queues::start(&clients);
         tasks.close();
+
         Self {
             stop,
             tasks,
@@ -102,6 +103,7 @@ impl Workload {
             kazoo.wait_for_exit(KAZOO_STOP_TIMEOUT).await;
             kazoo.kill();
         }
+
         if tokio::time::timeout(STOP_TIMEOUT, self.tasks.wait())
             .await
             .is_err()
@@ -136,6 +138,7 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
         .python
         .clone()
         .unwrap_or_else(|| PathBuf::from("python3"));
+
     let python_command = || {
         let mut command = Command::new(&python);
         command.envs(options.python_path.iter().map(|path| ("PYTHONPATH", path)));
@@ -148,11 +151,13 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
+
     match probe.status() {
         Ok(status) if status.success() => {}
         Ok(_) => return Err(format!("{} cannot import kazoo", python.display())),
         Err(error) => return Err(format!("{} cannot be started: {error}", python.display())),
     }
+
     let log = options
         .client_log
         .to_stdio()
@@ -168,5 +173,6 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
         ])
         .stdin(Stdio::piped())
         .stdout(log);
+
     Child::spawn(&mut command).map_err(|error| error.to_string())
 }

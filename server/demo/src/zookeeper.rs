@@ -111,6 +111,7 @@ impl PrivateZooKeeper {
                     context: "making ZooKeeper's data directory",
                     source,
                 })?;
+
             let or_free = |port: Option<u16>| port.map_or_else(|| free_port(options.address), Ok);
             let port = or_free(options.port)?;
             let admin_port = if options.admin_server {
@@ -127,6 +128,7 @@ impl PrivateZooKeeper {
                 directory,
             };
             server.write_configuration()?;
+
             match server.run().await {
                 Ok(()) => return Ok(server),
                 Err(Error::Exited(log))
@@ -222,11 +224,13 @@ impl PrivateZooKeeper {
             context: "writing ZooKeeper's configuration",
             source,
         };
+
         let data = self.directory().join("data");
         fs::create_dir(&data).map_err(io_error)?;
         if let Some(id) = self.options.my_id {
             fs::write(data.join("myid"), id.to_string()).map_err(io_error)?;
         }
+
         let mut lines = vec![
             format!("tickTime={}", self.options.tick_ms),
             "initLimit=20".to_owned(),
@@ -241,10 +245,12 @@ impl PrivateZooKeeper {
             "forceSync=no".to_owned(),
             "preAllocSize=4096".to_owned(),
         ];
+
         if let Some(port) = self.admin_port {
             lines.push(format!("admin.serverAddress={}", self.options.address));
             lines.push(format!("admin.serverPort={port}"));
         }
+
         let key = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
         lines.retain(|line| {
             !self
@@ -263,6 +269,7 @@ impl PrivateZooKeeper {
             context: "opening ZooKeeper's log",
             source,
         };
+
         let log = File::options()
             .create(true)
             .append(true)
@@ -296,6 +303,7 @@ impl PrivateZooKeeper {
             .stdin(Stdio::null())
             .stdout(log)
             .stderr(errors);
+
         let child =
             Child::spawn_in(&mut command, self.directory()).map_err(|source| {
                 match source.kind() {
@@ -306,6 +314,7 @@ impl PrivateZooKeeper {
                     },
                 }
             })?;
+
         self.child = Some(child);
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
@@ -321,6 +330,7 @@ impl PrivateZooKeeper {
             if is_serving {
                 return Ok(());
             }
+
             if Instant::now() > deadline {
                 self.child = None;
                 return Err(Error::NotReady(self.log()));
@@ -349,6 +359,7 @@ fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, 
             .filter(|home| !home.is_empty())
             .map(PathBuf::from),
     };
+
     match home {
         Some(home) => distribution_class_path(&home),
         None => debian_class_path(Path::new(DEBIAN_LIBRARIES), admin_server),
@@ -370,10 +381,12 @@ fn debian_class_path(java: &Path, admin_server: bool) -> Result<OsString, Error>
     if !zookeeper.is_file() {
         return Err(Error::NoZooKeeper);
     }
+
     let servlet = java.join("servlet-api.jar");
     if admin_server && !servlet.is_file() {
         return Err(Error::NoServletApi);
     }
+
     join_class_path(&[
         zookeeper,
         servlet,
@@ -424,6 +437,7 @@ mod tests {
         };
         let error = PrivateZooKeeper::start(options).await.unwrap_err();
         assert!(matches!(error, Error::NoZooKeeperIn(_)), "{error}");
+
         assert!(
             error
                 .to_string()
@@ -442,6 +456,7 @@ mod tests {
                 distribution_class_path(home.path()),
                 Err(Error::NoZooKeeperIn(_))
             ));
+
             fs::write(home.path().join(folder).join("zookeeper-3.9.3.jar"), "").unwrap();
             let found = distribution_class_path(home.path()).unwrap();
             assert!(found.to_string_lossy().contains("lib/*"));
@@ -456,6 +471,7 @@ mod tests {
             error.to_string().contains("apt install zookeeper"),
             "{error}"
         );
+
         fs::write(java.path().join("zookeeper.jar"), "").unwrap();
         let error = debian_class_path(java.path(), true).unwrap_err();
         assert!(error.to_string().contains("libservlet-api-java"), "{error}");

@@ -71,9 +71,11 @@ impl Catalog {
         };
         let mut changed = BTreeSet::new();
         let mut open = vec![(ZnodePath::root(), tree.root())];
+
         while let Some((path, znode)) = open.pop() {
             catalog.ephemerals.add(&path, znode);
             catalog.directories.add(&path, znode);
+
             // Most znodes are irrelevant, and building their paths would be expensive.
             let relevant = znode
                 .child_map()
@@ -82,6 +84,7 @@ impl Catalog {
             open.extend(
                 relevant.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))),
             );
+
             let declared = catalog.declarations.of(&path);
             let is_leaf = znode.child_count() == 0 && declared.is_none();
             if is_leaf
@@ -90,11 +93,13 @@ impl Catalog {
             {
                 continue;
             }
+
             if let Some(index) = MemberIndex::of(&path, znode, declared) {
                 catalog.member_indexes.insert(path.clone(), index);
             }
             dependent_directories(&path, &mut changed);
         }
+
         (catalog, changed)
     }
 
@@ -130,21 +135,25 @@ impl Catalog {
                 .cloned()
                 .collect();
         }
+
         let mut changed = BTreeSet::new();
         let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
             dependent_directories(path, &mut changed);
             self.ephemerals.update(path, before, after);
+
             if !self.watching_predecessors.is_empty()
                 && !self.watches_predecessors(path, after.get(path))
             {
                 self.watching_predecessors.remove(path);
             }
+
             if !self.declarations.is_empty() {
                 // An empty directory is a lock or a queue if it is declared.
                 children.entry(path.clone()).or_default();
             }
         }
+
         for (directory, names) in &children {
             dependent_directories(directory, &mut changed);
             self.update_members(
@@ -154,6 +163,7 @@ impl Catalog {
                 names,
             );
         }
+
         self.directories.update(before, after, differences);
         self.detect_at(after, &changed);
         changed
@@ -172,6 +182,7 @@ impl Catalog {
             .iter()
             .filter(|(_, index)| index.declared.is_some());
         directories.extend(declared.map(|(path, _)| path.clone()));
+
         for path in &directories {
             let new = declarations.of(path);
             let old = self
@@ -186,6 +197,7 @@ impl Catalog {
                 dependent_directories(path, &mut changed);
             }
         }
+
         self.declarations = declarations;
         self.detect_at(tree, &changed);
         changed
@@ -205,6 +217,7 @@ impl Catalog {
                 Arc::make_mut(index).watches_predecessors = true;
             }
         }
+
         self.detect_at(tree, directories);
     }
 
@@ -238,6 +251,7 @@ impl Catalog {
             || index.watches_predecessors != watches_predecessors;
         index.declared = declared.clone().filter(|_| is_declared);
         index.watches_predecessors = watches_predecessors;
+
         for name in names {
             let name = Name::from(*name);
             let classify = |directory: Option<&Znode>| {
@@ -248,6 +262,7 @@ impl Catalog {
             if old == new {
                 continue;
             }
+
             changed = true;
             if let Some(old) = old {
                 index.remove(old);
@@ -256,6 +271,7 @@ impl Catalog {
                 index.add(new);
             }
         }
+
         if changed {
             set_entry(
                 &mut self.member_indexes,

@@ -54,6 +54,7 @@ pub(crate) fn list_bytes(znode: &Znode) -> usize {
     /// The header, the length of the list, a stat.
     const ENVELOPE_BYTES: usize = 88;
     const LENGTH_BYTES: usize = 4;
+
     let names = znode.child_map();
     let sample = names
         .iter()
@@ -85,6 +86,7 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     let sentence = format!(
         "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
     );
+
     let subject = FindingSubject::Directory(path.clone());
     Some(Finding::new(
         "sequence_end",
@@ -101,6 +103,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     if znode.child_count() < 1_000 {
         return None;
     }
+
     let tenths = list_bytes(znode) * 10 / MAX_REPLY_BYTES;
     let (severity, size) = match tenths {
         ..7 => return None,
@@ -117,6 +120,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     let sentence = format!(
         "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client."
     );
+
     let subject = FindingSubject::Directory(path.clone());
     Some(Finding::new(
         "list_size",
@@ -144,6 +148,7 @@ pub(crate) fn foreign_item(
             "{name} ends with several sequence numbers: a consumer returned this item, and another number was appended to its name \
              (CURATOR-56). Consumers ignore it now. Add its data as a new item, and delete this one."
         );
+
         return Some(Finding::new(
             "growing_name",
             Severity::Warn,
@@ -152,6 +157,7 @@ pub(crate) fn foreign_item(
             members,
         ));
     }
+
     let (severity, consequence) = match kind {
         MemberKind::KazooEntry => (
             Severity::Warn,
@@ -161,6 +167,7 @@ pub(crate) fn foreign_item(
         _ => (Severity::Info, "The consumers ignore it."),
     };
     let sentence = describe_foreign(count, name, "producer", consequence);
+
     Some(Finding::new(
         "foreign_child",
         severity,
@@ -209,12 +216,14 @@ mod tests {
                 ..Record::default()
             },
         );
+
         for child in 0..children {
             tree.put(
                 &path.child(&format!("{child:0name_length$}")).unwrap(),
                 Record::default(),
             );
         }
+
         let found = of_directory(&path, tree.get(&path).unwrap());
         found
             .into_iter()
@@ -230,6 +239,7 @@ mod tests {
             found(2_000_000_001),
             [("sequence_end".to_owned(), Severity::Warn)]
         );
+
         assert_eq!(
             found(i32::MAX),
             [("sequence_end".to_owned(), Severity::Critical)]

@@ -56,6 +56,7 @@ impl Findings {
             .queues
             .values()
             .flat_map(|queue| &queue.findings);
+
         let samples = state
             .queue_samples
             .values()
@@ -69,15 +70,18 @@ impl Findings {
                 .filter(|deadlock| deadlock.confirmed)
                 .map(deadlock),
         );
+
         for check in CHECKS {
             check(state, &mut all);
         }
+
         all.sort_by(|a, b| {
             let worst_first = b.severity.cmp(&a.severity);
             worst_first.then_with(|| {
                 (&a.code, &a.about, &a.sentence).cmp(&(&b.code, &b.about, &b.sentence))
             })
         });
+
         let mut by_path: BTreeMap<ZnodePath, Vec<usize>> = BTreeMap::new();
         for (index, finding) in all.iter().enumerate() {
             if let Some(path) = finding.about.path() {
@@ -105,6 +109,7 @@ pub fn finding_counts(findings: &[Finding]) -> Vec<FindingCount> {
         count.severity = count.severity.max(*severity);
         count.count += 1;
     }
+
     let mut counts: Vec<FindingCount> = counts.into_values().collect();
     counts.sort_by_key(|count| (Reverse(count.severity), Reverse(count.count)));
     counts
@@ -118,6 +123,7 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
     } else if state.queue(path).is_some() {
         finding.about = FindingSubject::Queue(path.clone());
     }
+
     if finding.code == "list_size"
         && let Some(estimate) = queues::time_until_full(state, path)
     {
@@ -128,6 +134,7 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
 
 fn deadlock(deadlock: &Deadlock) -> Finding {
     const MAX_NAMED: usize = 8;
+
     let members = &deadlock.members;
     let named = members.iter().take(MAX_NAMED);
     let mut chain: Vec<String> = named
@@ -138,9 +145,11 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
             )
         })
         .collect();
+
     if members.len() > MAX_NAMED {
         chain.push(format!("and so on; {} sessions in total", members.len()));
     }
+
     let advice = deadlock.victim.as_ref().map_or(
         "Releasing a single lock does not resolve this; end the process of one of the sessions.",
         |victim| &victim.sentence,
@@ -151,12 +160,14 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
         deadlock.since,
         chain.join("; ")
     );
+
     let sessions = members.iter().map(|member| member.session).collect();
     // The visibility of the finding depends on these paths, and the sentence names every lock.
     let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
     let evidence = victim
         .chain(members.iter().map(|member| member.holds.clone()))
         .collect();
+
     Finding::new(
         "deadlock",
         Severity::Critical,
@@ -172,12 +183,14 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
     let Some(Rollback { at, from, to }) = state.info.rollback else {
         return;
     };
+
     let sentence = format!(
         "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and is now {to}. It was probably restored from a \
          backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
          clients that were connected before."
     );
     let subject = FindingSubject::Directory(ZnodePath::root());
+
     found.push(Finding::new(
         "zxid_went_back",
         Severity::Critical,
@@ -191,11 +204,13 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
 fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     const MIN_DIRECTORIES: u32 = 50;
     const MAX_SCANNED: usize = 256;
+
     let parents = state.catalog.directories.left_over.iter();
     for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
         let Some(directory) = state.tree.get(path) else {
             continue;
         };
+
         let is_old =
             |created: Timestamp| state.seconds_since(created) >= state.thresholds.left_over;
         let mut children = directory.children().take(MAX_SCANNED);
@@ -203,12 +218,14 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some((name, first)) = old.filter(|_| has_lock(state, path)) else {
             continue;
         };
+
         let sentence = format!(
             "This directory contains {count} empty directories of unused locks, for example {name}, created at {}. Their library never \
              deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
              containers.",
             first.stat().ctime,
         );
+
         let members = path.child(name).into_iter().collect();
         let subject = FindingSubject::Directory(path.clone());
         found.push(Finding::new(
@@ -224,21 +241,25 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
 /// Whether a child of the directory is or was a lock. Otherwise its empty children are not considered unused locks.
 fn has_lock(state: &ClusterState, path: &ZnodePath) -> bool {
     const MAX_SCANNED: usize = 64;
+
     let Ok(first) = path.child("!") else {
         return false;
     };
+
     let known = state
         .catalog
         .locks
         .range(first.clone()..)
         .map(|(lock, _)| lock)
         .take(MAX_SCANNED);
+
     let idle = state
         .history
         .idle_locks
         .range(first..)
         .map(|(lock, _)| lock)
         .take(MAX_SCANNED);
+
     let is_below = |lock: &&ZnodePath| lock.is_within(path);
     let is_child = |lock: &ZnodePath| lock.parent().as_ref() == Some(path);
     known.take_while(is_below).any(is_child) || idle.take_while(is_below).any(is_child)

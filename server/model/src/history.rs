@@ -108,11 +108,13 @@ impl History {
             self.observe_idle(path, change);
             self.observe_lock(path, change, was_followed);
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
+
             if !catalog.queues.contains_key(path) && !self.idle_queues.contains_key(path) {
                 self.flows.remove(path);
                 self.returning_items.remove(path);
             }
         }
+
         self.observe_items(change);
     }
 
@@ -125,6 +127,7 @@ impl History {
             changed,
             ..
         } = *change;
+
         let queue_at = |path: &ZnodePath| {
             let queue = catalog
                 .queues
@@ -132,6 +135,7 @@ impl History {
                 .or_else(|| old_catalog.queues.get(path));
             queue.or_else(|| self.idle_queues.get(path)).cloned()
         };
+
         let queues: Vec<_> = changed
             .iter()
             .filter_map(|path| Some((path, queue_at(path)?)))
@@ -139,6 +143,7 @@ impl History {
         if queues.is_empty() {
             return;
         }
+
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
             // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
@@ -149,6 +154,7 @@ impl History {
                 self.returning_items.remove(path);
                 continue;
             }
+
             let mut items = self.returning_items.get(path).cloned().unwrap_or_default();
             items.update(&queue, &names, old_tree, tree, change.at);
             set_entry(
@@ -168,8 +174,10 @@ impl History {
             ..
         } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
+
         // A directory that the console may not read only seems to be empty.
         let znode = tree.get(path).filter(|znode| !is_known && znode.readable());
+
         // A declared directory is recognised even if it is empty.
         let lock = before
             .locks
@@ -180,6 +188,7 @@ impl History {
             .map(|lock| lock.idle());
         let lock = lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode)));
         set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
+
         if znode.is_none_or(|znode| znode.child_count() != 0) {
             self.idle_queues.remove(path);
         } else if let Some(queue) = before
@@ -197,6 +206,7 @@ impl History {
             self.orphans.remove(path);
             return;
         };
+
         let known = self.orphans.get(path).cloned().unwrap_or_default();
         let since = |orphan: &OrphanedClaim| {
             known
@@ -204,6 +214,7 @@ impl History {
                 .find(|(other, _)| other == orphan)
                 .map_or(at, |(_, since)| *since)
         };
+
         let orphans = queue
             .taken_items
             .orphans
@@ -222,12 +233,14 @@ impl History {
         {
             set_entry(&mut self.stalled_leases, path, stalled);
         }
+
         let Some(holder) =
             lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop())
         else {
             self.tenures.remove(path);
             return;
         };
+
         // Znodes without a czxid differ in the time at which the console first saw them.
         let known = self.tenures.get(path).filter(|tenure| {
             holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created
@@ -236,6 +249,7 @@ impl History {
         {
             return;
         }
+
         // No event reports a private holder, so a new lock may have been held for a while.
         let seen = change.is_complete && (holder.has_stat() || was_followed);
         let since = if seen { change.at } else { holder.created };
@@ -257,6 +271,7 @@ impl History {
             flow.take_sample(queue, tree, at);
             flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
         }
+
         for (path, items) in self
             .returning_items
             .clone()
@@ -283,6 +298,7 @@ fn stalled_lease(
     if lock.rule != HolderRule::CuratorSemaphore {
         return None;
     }
+
     let first = lock
         .rule
         .waiters(directory, 1)
@@ -291,6 +307,7 @@ fn stalled_lease(
     if !first.has_stat() {
         return None;
     }
+
     let leases = directory.tree.get(&first.path.parent()?)?.stat();
     // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
     (leases.pzxid > first.czxid).then_some(StalledLease {
@@ -319,6 +336,7 @@ impl QueueFlow {
             self.head = None;
             return;
         };
+
         let before = self
             .samples
             .iter()
@@ -328,6 +346,7 @@ impl QueueFlow {
         if before != Some(last.deleted) || self.stalled_since.is_none() {
             self.stalled_since = Some(at);
         }
+
         let id = (first.czxid, first.sequence);
         if self.head.is_none_or(|head| head.id != id) {
             self.head = Some(HeadItem {
@@ -342,22 +361,26 @@ impl QueueFlow {
         let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
             return;
         };
+
         if self.czxid != stat.czxid {
             *self = Self {
                 czxid: stat.czxid,
                 ..Self::default()
             };
         }
+
         let sample = Sample {
             at,
             created: stat.children_created(),
             deleted: stat.children_deleted(),
         };
         self.samples.push_back(sample);
+
         let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
         while self.samples.len() > 2 && self.samples.get(1).is_some_and(is_old) {
             self.samples.pop_front();
         }
+
         if let Some(first) = self.samples.front().filter(|first| first.at < at) {
             let seconds = first.at.millis_until(at) as f64 / 1_000.0;
             // Two decimals, so a constant rate does not change all the time.
@@ -367,6 +390,7 @@ impl QueueFlow {
             self.in_rate = Some(rate(sample.created, first.created));
             self.out_rate = Some(rate(sample.deleted, first.deleted));
         }
+
         if self.ticks.is_multiple_of(Self::TICKS_PER_TREND_POINT) {
             self.trend.push(queue.depth);
             let surplus = self.trend.len().saturating_sub(Self::MAX_TREND_POINTS);

@@ -239,6 +239,7 @@ impl HolderRule {
                 } else {
                     0
                 };
+
                 let waits_for = WaitsFor::Znode(directory.path.child(opener).ok());
                 Box::new(OrderedLock {
                     waits_for,
@@ -270,6 +271,7 @@ fn mixed_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
         let first = directory.members(*kind).and_then(Members::first);
         first.is_some_and(|position| position.name.contains("lock-"))
     };
+
     let mut kinds = vec![
         MemberKind::CuratorLock,
         MemberKind::GoLock,
@@ -345,6 +347,7 @@ impl<'a> OrderedLock<'a> {
             .collect();
         let state = MemberState::Holding;
         let waits_for = WaitsFor::Predecessor;
+
         Self {
             directories,
             mode: None,
@@ -371,6 +374,7 @@ impl<'a> OrderedLock<'a> {
                 .take(end)
                 .map(move |position| (position, directory))
         });
+
         let mut positions: Vec<(&Position, &MemberDirectory<'_>)> = first.collect();
         if self.directories.len() > 1 {
             positions.sort_by_key(|(position, _)| *position);
@@ -388,6 +392,7 @@ impl<'a> OrderedLock<'a> {
         if holds {
             return directory.member(position, mode, self.state, None);
         }
+
         let waits_for = match &self.waits_for {
             WaitsFor::Znode(path) => path.clone(),
             WaitsFor::Predecessor => {
@@ -431,6 +436,7 @@ impl Contenders for OrderedLock<'_> {
     fn member(&self, path: &ZnodePath) -> Option<Member> {
         let find = |directory| Some((directory, MemberDirectory::position(directory, path)?));
         let (directory, position) = self.directories.iter().find_map(find)?;
+
         // Either all members hold or only a few, so this is fast.
         let holds = self.max_holders >= self.len()
             || self
@@ -452,6 +458,7 @@ mod tests {
             lease_end(data).unwrap().to_string(),
             "2026-11-23T22:04:55.000Z"
         );
+
         for wrong in [
             &b""[..],
             b"{}",

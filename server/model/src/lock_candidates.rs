@@ -37,6 +37,7 @@ pub(crate) fn confirmed_candidates(
         .watches
         .iter()
         .filter(|(path, _)| !catalog.locks.contains_key(*path));
+
     let confirmed = unknown.filter(|(path, watches)| {
         let directory = catalog.directory(tree, path);
         directory.is_some_and(|directory| {
@@ -51,12 +52,14 @@ fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
     let kind = UNKNOWN_KINDS
         .into_iter()
         .find(|kind| directory.all_are(*kind))?;
+
     // Names like `serverUri=…;sequence=…` are addresses of services.
     let is_address = |members: &Members| {
         members
             .first()
             .is_some_and(|first| first.name.contains('='))
     };
+
     directory
         .members(kind)
         .filter(|members| members.has_several_sessions() && !is_address(members))
@@ -65,10 +68,12 @@ fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
 /// Whether each member watches its predecessor and none its successor. In a group some members watch their successors.
 fn watch_predecessors(directory: &Directory<'_>, members: &Members, watches: &LockWatches) -> bool {
     const MAX_SCANNED: usize = 100;
+
     let owner = |name: &str| {
         let stat = directory.znode.child(name)?.stat();
         Some((directory.path.child(name).ok()?, stat.owner()?, stat.czxid))
     };
+
     let first = members.ordered.iter().take(MAX_SCANNED);
     let owners: Option<Vec<(ZnodePath, SessionId, Zxid)>> =
         first.map(|position| owner(&position.name)).collect();

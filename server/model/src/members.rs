@@ -65,6 +65,7 @@ impl MemberIndex {
                 index.members_mut(child.kind).update(child, true);
             }
         }
+
         for (_, members) in &mut index.members {
             members.leading_readers = members.count_readers(None, members.first_writer());
         }
@@ -197,6 +198,7 @@ impl Members {
             }
             _ => {}
         }
+
         self.update(child, true);
     }
 
@@ -239,6 +241,7 @@ impl Members {
         if is_persistent {
             count(&mut self.persistent_count, add);
         }
+
         if kind.has_priorities() {
             put(
                 &mut self.by_sequence,
@@ -246,6 +249,7 @@ impl Members {
                 add,
             );
         }
+
         if let Some(session) = session.filter(|_| kind.contends()) {
             put(&mut self.by_session, (session, position.clone()), add);
         }
@@ -372,6 +376,7 @@ impl<'a> Directory<'a> {
             let others = part.child_count() - members;
             (members > 0 || others == 0).then_some((members, others))
         });
+
         let parts = [first?, second?];
         let is_idle = parts.iter().all(|(members, _)| *members == 0);
         (!is_idle || self.znode.child_count() == 2).then_some(parts)
@@ -416,6 +421,7 @@ impl<'a> Directory<'a> {
         if first.allows_subdirectories() {
             return None;
         }
+
         let members: usize = kinds.iter().map(|kind| self.member_count(*kind)).sum();
         let foreign = self
             .znode
@@ -427,9 +433,11 @@ impl<'a> Directory<'a> {
     /// The names of children of other kinds. Samples both ends of the directory and the first member of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
+
         let declared = self.declared();
         let path = self.path;
         let own = kinds.to_vec();
+
         let is_foreign = move |name: &Name, znode: &Znode| {
             let is_companion = own
                 .iter()
@@ -439,6 +447,7 @@ impl<'a> Directory<'a> {
             let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
             !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
         };
+
         let children = self.znode.child_map();
         let ends = children
             .iter()
@@ -537,6 +546,7 @@ impl<'a> MemberDirectory<'a> {
     ) -> Option<Member> {
         let path = self.path_of(position)?;
         let znode = self.znode.child(&position.name)?;
+
         // A declaration says how members are numbered and named.
         let (identity, is_numbered) = match self
             .member_index
@@ -551,6 +561,7 @@ impl<'a> MemberDirectory<'a> {
             ),
         };
         let sequence = is_numbered.then_some(position.sequence);
+
         Some(Member {
             sequence,
             state,

@@ -73,6 +73,7 @@ pub fn plan_following(
     let Some(following) = returning_item::follow(state, action)? else {
         return plan(state, cluster, action);
     };
+
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
     draft.effects.push(PlanMessage::new(
         "when_free",
@@ -81,6 +82,7 @@ pub fn plan_following(
     if !following.by_data {
         return Ok(draft.finish(cluster, action));
     }
+
     draft.guards.push(PlanMessage::new(
         Plan::SAME_DATA_GUARD,
         "The item may have a new znode by then, in the same queue and with exactly the same data.",
@@ -181,6 +183,7 @@ impl Draft {
             subject: &self.subject,
             guards,
         });
+
         // The name to type must stay the same while the item gets new znodes.
         let name = action.path().map_or("", ZnodePath::name);
         let confirm = Confirmation::by_name(&self.confirm.what, name);
@@ -207,6 +210,7 @@ impl Draft {
             identities,
             excluded,
         } = self;
+
         let action = action.clone();
         Plan {
             digest,
@@ -239,6 +243,7 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
         );
         Refusal::new(RefusalCode::Changed, detail)
     })?;
+
     check_readable(&target.path, znode)?;
     let stat = znode.stat();
     let differences = [
@@ -246,6 +251,7 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
         (stat.owner() != target.session, "another session owns it"),
         (stat.version != target.version, "its data was changed"),
     ];
+
     match differences.iter().find(|(differs, _)| *differs) {
         None => Ok(znode),
         Some((_, difference)) => {
@@ -286,6 +292,7 @@ fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
         version,
         session,
     } = target(path.clone(), znode);
+
     ExpectedZnode {
         path,
         czxid,
@@ -302,6 +309,7 @@ fn identity_guards(target: &Target) -> Vec<PlanMessage> {
         Some(session) => format!("Its owner is session {session}."),
         None => "It is persistent.".to_owned(),
     };
+
     vec![
         PlanMessage::new(
             "same_czxid",

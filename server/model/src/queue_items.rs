@@ -39,6 +39,7 @@ impl<'a> QueueItems<'a> {
         let directory = tree.get(&queue.items)?;
         let visible_directory = directory;
         let visible_claims = claims;
+
         Some(Self {
             queue,
             directory,
@@ -86,6 +87,7 @@ impl<'a> QueueItems<'a> {
         let Some(position) = name.and_then(|name| self.position_of(name)) else {
             return self.window(0, limit);
         };
+
         if self.is_by_number() {
             self.visible_items(self.members.created_after(&position), 0, limit)
         } else {
@@ -102,6 +104,7 @@ impl<'a> QueueItems<'a> {
     ) -> Vec<Item> {
         let is_whole = std::ptr::eq(self.directory, self.visible_directory);
         let names = names.filter(|name| is_whole || self.visible_directory.child(name).is_some());
+
         // Stop after the last visible item instead of searching the hidden ones behind it.
         let limit = limit.min(self.visible_directory.child_count().saturating_sub(start));
         names
@@ -122,6 +125,7 @@ impl<'a> QueueItems<'a> {
         let is_numbered =
             self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
         let data = item_data(self.queue.item_kind, visible.data());
+
         Some(Item {
             path: self.queue.items.child(name).ok()?,
             name: name.to_string(),
@@ -182,10 +186,12 @@ impl<'a> QueueItems<'a> {
                 Some(claim)
             }
         };
+
         let claims = self.claims.into_iter().flat_map(Znode::children);
         let claims = claims
             .filter_map(move |(name, claim)| Some((item(name)?, name, claim)))
             .take(limit);
+
         claims
             .filter(|(item, ..)| self.directory.child(item).is_some())
             .filter_map(|(item, name, claim)| {

@@ -300,6 +300,7 @@ pub fn built_in_recipes() -> Vec<BuiltInRecipe> {
     let mut recipes = RECIPES.to_vec();
     // Variants of a recipe follow it and have the same layout.
     recipes.dedup_by_key(|recipe| recipe.layout);
+
     let describe = |recipe: &Recipe| BuiltInRecipe {
         recipe: names_of(recipe.names),
         kind: match recipe.structure {
@@ -331,12 +332,14 @@ pub(crate) fn lock_by_recipe(
             Detection::Queue(_) => None,
         };
     }
+
     let named = RECIPES.iter().filter_map(|recipe| match recipe.structure {
         Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => {
             Some((*recipe, kind, rule))
         }
         _ => None,
     });
+
     // Variants of a recipe have the same names.
     let (recipe, kind, rule) = named.min_by_key(|(recipe, _, rule)| {
         (!rule.applies_to(directory), recipe.confidence != confidence)
@@ -353,6 +356,7 @@ pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     if is_part(directory) {
         return None;
     }
+
     let name = directory.path.name();
     RECIPES
         .iter()
@@ -400,6 +404,7 @@ static SINGLE_ZNODE_LOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| {
             Structure::Lock(_, HolderRule::Znode { .. })
         )
     });
+
     single
         .flat_map(|recipe| recipe.directory)
         .copied()
@@ -429,9 +434,11 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
             .iter()
             .filter_map(|(part, _)| directory.child(part).ok()),
     );
+
     let (Some(parent), name) = (directory.parent(), directory.name()) else {
         return;
     };
+
     let other_part = PARTS
         .iter()
         .find(|(part, _)| *part == name)
@@ -439,6 +446,7 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
     let beside = RECIPES
         .iter()
         .filter(|recipe| recipe.siblings.names().contains(&name));
+
     let suffixes = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
     let siblings = beside
         .flat_map(|recipe| recipe.directory)

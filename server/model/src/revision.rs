@@ -47,6 +47,7 @@ impl Revision {
             info,
             ..ClusterState::default()
         };
+
         Self {
             state,
             ..Self::default()
@@ -62,12 +63,14 @@ impl Revision {
     pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
         let is_complete =
             self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
+
         if !matches!(
             info.status,
             ClusterStatus::Connecting | ClusterStatus::Scanning
         ) {
             info.znodes = tree.len();
         }
+
         let mut next = self.successor(at);
         next.state.info = ClusterInfo {
             revision: next.id,
@@ -76,6 +79,7 @@ impl Revision {
         if self.tree.is_same(&tree) {
             return next;
         }
+
         let differences = if Catalog::is_first_scan(&self.tree, &tree) {
             Vec::new()
         } else {
@@ -84,6 +88,7 @@ impl Revision {
         let changed = next.state.catalog.update(&self.tree, &tree, &differences);
         next.state.tree = tree;
         next.update_history(self, &changed, &differences, is_complete);
+
         let is_lock =
             |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
         if changed.iter().any(is_lock) || !self.is_wait_analysis_final() {
@@ -102,6 +107,7 @@ impl Revision {
         if self.info.status != ClusterStatus::Live || !depends_on_time {
             return None;
         }
+
         let mut next = self.successor(at);
         next.state.history.tick(&self.catalog, &self.tree, at);
         if !self.is_wait_analysis_final() {
@@ -121,6 +127,7 @@ impl Revision {
             next.update_history(self, &new_locks, &[], false);
             next.wait_analysis.take();
         }
+
         let analysis =
             self.watch_analysis
                 .with_report(&self.tree, &self.catalog, &report, self.info.session);
@@ -149,11 +156,13 @@ impl Revision {
             ..self.state.clone()
         };
         state.info.revision = state.id;
+
         let known = self
             .wait_analysis
             .get()
             .map(|analysis| Arc::new(analysis.known_deadlocks()));
         let known_deadlocks = known.unwrap_or_else(|| Arc::clone(&self.known_deadlocks));
+
         Self {
             state,
             known_deadlocks,
@@ -179,6 +188,7 @@ impl Revision {
         let old_tree = &old.tree;
         let old_catalog = &old.catalog;
         let at = *at;
+
         history.update(&Change {
             old_tree,
             old_catalog,
@@ -252,12 +262,14 @@ impl Revision {
         if state.info.znodes == full.tree.len() {
             state.info.znodes = state.tree.len();
         }
+
         state.catalog.locks = visible_entries(&state, earlier, |state| &state.catalog.locks);
         state.catalog.queues = visible_entries(&state, earlier, |state| &state.catalog.queues);
         state.history.idle_locks =
             visible_entries(&state, earlier, |state| &state.history.idle_locks);
         state.history.idle_queues =
             visible_entries(&state, earlier, |state| &state.history.idle_queues);
+
         // A sample counts all items. If some of them may be hidden, nothing is known about the others.
         let samples = full
             .queue_samples
@@ -266,6 +278,7 @@ impl Revision {
         state.queue_samples = samples
             .map(|(path, queue)| (path.clone(), queue.clone()))
             .collect();
+
         Self {
             state,
             full: Some(full.clone()),
@@ -296,6 +309,7 @@ impl Revision {
                 |path: &ZnodePath| self.tree.get(path).is_none() && full.tree.get(path).is_some();
             member.waits_for = member.waits_for.filter(|path| !is_hidden(path));
         }
+
         let client = member
             .session
             .and_then(|session| self.session_report.client_address(session));
@@ -354,6 +368,7 @@ fn visible_entries<T: PartialEq>(
             .for_each(|path| drop(visible.remove(path)));
         return visible;
     };
+
     let mut visible = entries_of(restricted).clone();
     for change in entries_of(before).diff(entries) {
         match change {
@@ -368,6 +383,7 @@ fn visible_entries<T: PartialEq>(
             }
         }
     }
+
     visible
 }
 
@@ -383,6 +399,7 @@ mod tests {
             ephemeral_owner: session,
             ..Stat::default()
         };
+
         tree.put(
             &ZnodePath::parse(path).unwrap(),
             Record {
@@ -396,6 +413,7 @@ mod tests {
     fn wait_analysis_is_reused_until_a_lock_changes() {
         let mut tree = Tree::default();
         ["/l", "/d"].iter().for_each(|path| put(&mut tree, path, 0));
+
         for session in 1..3 {
             put(
                 &mut tree,
@@ -403,6 +421,7 @@ mod tests {
                 session,
             );
         }
+
         let info = ClusterInfo {
             status: ClusterStatus::Live,
             ..ClusterInfo::default()
@@ -410,13 +429,16 @@ mod tests {
         let next = |revision: &Revision, tree: &Tree| {
             revision.next(tree.clone(), info.clone(), Timestamp(1_000))
         };
+
         let first = Revision::first(info.clone(), Timestamp(0));
         let first = next(&first, &tree);
         let analysis: *const WaitAnalysis = first.wait_analysis();
         put(&mut tree, "/d/file", 0);
+
         let second = next(&first, &tree);
         assert!(std::ptr::eq(second.wait_analysis(), analysis));
         put(&mut tree, &format!("/l/{:032x}__lock__0000000009", 9), 9);
+
         let third = next(&second, &tree);
         assert!(!std::ptr::eq(third.wait_analysis(), analysis));
         assert_eq!(

@@ -80,6 +80,7 @@ pub fn search<'a>(
         names: Vec::new(),
         page,
     };
+
     let progress: Vec<_> = query.paths.iter().map(PathPattern::start).collect();
     let last: Vec<&str> = after.iter().flat_map(|path| path.segments()).collect();
     let root = if after.is_none() {
@@ -87,6 +88,7 @@ pub fn search<'a>(
     } else {
         ControlFlow::Continue(())
     };
+
     if root.is_break() || search.visit_below(tree.root(), &progress, &last).is_break() {
         // The last znode has no next page.
         search.page.next = search
@@ -112,6 +114,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .map(|(pattern, progress)| pattern.step(*progress, name))
                 .collect()
         };
+
         if let Some((&name, rest)) = last.split_first()
             && let Some(child) = parent.child(name)
         {
@@ -119,6 +122,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             self.visit_below(child, &step(name), rest)?;
             self.names.pop();
         }
+
         // No name is empty.
         for (name, child) in parent.children_after(last.first().copied().unwrap_or_default()) {
             let progress = step(name);
@@ -126,6 +130,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 self.page.searched += child.descendants() + 1;
                 continue;
             }
+
             self.names.push(name);
             self.visit(child, &progress)?;
             if child.child_count() > 0 {
@@ -133,6 +138,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             }
             self.names.pop();
         }
+
         ControlFlow::Continue(())
     }
 
@@ -144,6 +150,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             .iter()
             .zip(progress)
             .all(|(pattern, progress)| pattern.accepts(*progress));
+
         if is_included
             && self
                 .query
@@ -153,6 +160,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         {
             self.search_texts(znode);
         }
+
         if self.page.items.len() >= self.limit || (self.is_time_up)() {
             ControlFlow::Break(())
         } else {
@@ -177,6 +185,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 None => self.page.truncated += 1,
             }
         }
+
         if is_match && let Some(path) = self.path() {
             self.page
                 .items
@@ -204,6 +213,7 @@ impl SearchQuery {
                 .map_err(|reason| SearchQueryError { position, reason })?
                 .trim_start();
         }
+
         Ok(query)
     }
 
@@ -212,6 +222,7 @@ impl SearchQuery {
         const KEYS: [&str; 9] = [
             "path", "name", "data", "size", "children", "below", "older", "newer", "owner",
         ];
+
         let (key, value) = text
             .split_once(':')
             .filter(|(key, _)| KEYS.contains(key))
@@ -221,6 +232,7 @@ impl SearchQuery {
             self.add_text(key, &mut RegexBuilder::new(pattern))?;
             return Ok(rest);
         }
+
         let (word, rest) = split_word(value);
         let is_bare = key.is_empty() && !value.starts_with('"');
         if key == "path" || (is_bare && word.starts_with('/')) {
@@ -240,6 +252,7 @@ impl SearchQuery {
         } else {
             self.conditions.push(Condition::parse(key, word)?);
         }
+
         Ok(rest)
     }
 
@@ -250,6 +263,7 @@ impl SearchQuery {
                 Self::MAX_TEXTS
             ));
         }
+
         let pattern =
             pattern
                 .size_limit(Self::MAX_REGEX_BYTES)
@@ -265,6 +279,7 @@ impl SearchQuery {
             in_names: key != "data",
             in_data: key != "name",
         });
+
         Ok(())
     }
 
@@ -291,6 +306,7 @@ impl SearchQuery {
                 .find_map(|text| text.pattern.find(bytes))?;
             Some(excerpt(bytes, &found, max_before))
         };
+
         SearchMatch {
             name: find(
                 |text| text.in_names,
@@ -327,6 +343,7 @@ impl Condition {
                 limit,
             })
         };
+
         let age = |expected| {
             let age = humantime::parse_duration(value)
                 .map_err(|_| format!("write an age, for example `{key}:30d` or `{key}:1h`"))?;
@@ -337,6 +354,7 @@ impl Condition {
                 limit,
             })
         };
+
         match key {
             "size" => count(|znode, _| u64::try_from(znode.stat().data_length).unwrap_or_default()),
             "children" => count(|znode, _| znode.child_count() as u64),
@@ -391,6 +409,7 @@ fn split_regex(text: &str) -> Option<(&str, &str)> {
         is_escaped = c == '\\' && !is_escaped;
         is_end
     })?;
+
     let pattern = &body[..end];
     let rest = &body[end + 1..];
     (end > 0 && (rest.is_empty() || rest.starts_with(char::is_whitespace)))
@@ -409,11 +428,13 @@ fn excerpt(bytes: &[u8], found: &Match<'_>, max_before: usize) -> Excerpt {
     let before = String::from_utf8_lossy(&bytes[..found.start()]);
     let skipped = before.chars().count().saturating_sub(max_before);
     let mut left = MAX_EXCERPT_CHARS;
+
     let mut take = |text: &str, skipped| {
         let taken: String = text.chars().skip(skipped).take(left).collect();
         left -= taken.chars().count();
         taken
     };
+
     Excerpt {
         before: take(&before, skipped),
         matched: take(&String::from_utf8_lossy(found.as_bytes()), 0),

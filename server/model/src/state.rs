@@ -95,6 +95,7 @@ impl SeverityLevels {
             (self.warn, Severity::Warn),
             (self.watch, Severity::Info),
         ];
+
         levels
             .into_iter()
             .find(|(threshold, _)| seconds >= *threshold)
@@ -216,6 +217,7 @@ impl ClusterState {
         let items = by_queue
             .get(&directory)
             .or_else(|| by_queue.get(&outer_directory(&directory)?))?;
+
         items.find(
             &ZnodeId {
                 czxid,

@@ -231,6 +231,7 @@ impl Descendants {
             .collect();
         let sizes = children.values().map(Child::size);
         let (znodes, bytes) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));
+
         Self {
             children,
             znodes,
@@ -291,6 +292,7 @@ impl Tree {
         if znode.record == record {
             return PutResult::Unchanged;
         }
+
         let added = record.bytes().wrapping_sub(znode.record.bytes());
         if let Some(znode) = self.get_mut(path, 0, added) {
             znode.record = record;
@@ -321,12 +323,14 @@ impl Tree {
         let (Some(parent), Some(znode)) = (path.parent(), self.get(path)) else {
             return false;
         };
+
         let removed = znode.descendants().saturating_add(1);
         let bytes = znode.subtree_bytes();
         let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg())
         else {
             return false;
         };
+
         if let Some(below) = &mut parent.below {
             below.remove(path.name());
         }
@@ -353,6 +357,7 @@ impl Tree {
             .map(|znode| (path.clone(), znode))
             .into_iter()
             .collect();
+
         std::iter::from_fn(move || {
             let (path, znode) = open.pop()?;
             let children = znode.child_map().iter().rev();
@@ -371,10 +376,12 @@ impl Tree {
                 .children_after(name)
                 .find_map(|(name, _)| parent.child(name).ok())
         };
+
         let ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
         let next_siblings = ancestors
             .take_while(|path| path != top)
             .filter_map(|path| first_after(&path.parent()?, path.name()));
+
         first_after(path, "")
             .into_iter()
             .chain(next_siblings)
@@ -388,6 +395,7 @@ impl Tree {
         else {
             return PutResult::Orphan;
         };
+
         let below = parent.below.get_or_insert_default();
         below.insert(Arc::from(path.name()), Child(Arc::new(Znode::leaf(record))));
         PutResult::Created
@@ -447,11 +455,13 @@ fn compare(path: &ZnodePath, before: &Znode, after: &Znode, found: &mut Vec<Diff
             kind: DifferenceKind::Changed,
         });
     }
+
     for item in before.child_map().diff(after.child_map()) {
         let (DiffItem::Add(name, _)
         | DiffItem::Remove(name, _)
         | DiffItem::Update { new: (name, _), .. }) = item;
         let Ok(path) = path.child(name) else { continue };
+
         match item {
             DiffItem::Add(_, child) => {
                 add_subtree(&path, child.znode(), DifferenceKind::Created, found)
@@ -469,6 +479,7 @@ fn add_subtree(path: &ZnodePath, znode: &Znode, kind: DifferenceKind, found: &mu
         path: path.clone(),
         kind,
     });
+
     for (name, child) in znode.children() {
         if let Ok(path) = path.child(name) {
             add_subtree(&path, child, kind, found);

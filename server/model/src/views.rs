@@ -37,6 +37,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
     /// The maximum number of holders and of waiters in the view of one lock, and in a list of locks.
     const MAX_MEMBERS: usize = 1_000;
     const MAX_LISTED_HOLDERS: usize = 4;
+
     match view {
         // Omit the revision number, or every revision would cause a delta.
         View::Status => Content::Status(ClusterInfo {
@@ -51,6 +52,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
                 lock.waiters.truncate(1);
                 Some(lock)
             });
+
             Content::Locks(LockList {
                 sort: *sort,
                 total: saturating_u32(paths.len()),
@@ -61,11 +63,13 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
             let Some(mut lock) = lock(revision, path, MAX_MEMBERS) else {
                 return Content::Lock(LockDetail::default());
             };
+
             let holders = std::mem::take(&mut lock.holders);
             let waiters = std::mem::take(&mut lock.waiters);
             let because = lock_detection_reason(revision, path);
             let (remedies, cures) = remedies(revision, path);
             let lock = Some(Box::new(lock));
+
             Content::Lock(LockDetail {
                 lock,
                 holders,
@@ -81,6 +85,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
                 .iter()
                 .take(*limit as usize)
                 .filter_map(|path| queue(revision, path));
+
             Content::Queues(QueueList {
                 sort: *sort,
                 total: saturating_u32(paths.len()),
@@ -146,6 +151,7 @@ pub fn findings(revision: &Revision, code: Option<&str>, limit: usize) -> Findin
             .iter()
             .filter(|finding| code.is_none_or(|code| finding.code == code))
     };
+
     FindingList {
         total: saturating_u32(matching().count()),
         counts: finding_counts(findings),

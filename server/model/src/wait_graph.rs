@@ -80,6 +80,7 @@ impl WaitAnalysis {
         let Some(index) = self.input.session_index(session) else {
             return Vec::new();
         };
+
         self.lock_paths(
             self.input.sessions[index]
                 .waits
@@ -102,6 +103,7 @@ impl WaitAnalysis {
     /// The sessions that block the most, those in deadlocks first, and the edges between them.
     pub(crate) fn graph(&self, state: &ClusterState) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
+
         let input = &self.input;
         let deadlocked = self
             .deadlocks
@@ -119,8 +121,10 @@ impl WaitAnalysis {
                 input.sessions[*index].id,
             )
         });
+
         let left_out = saturating_u32(order.len().saturating_sub(WaitGraph::MAX_SESSIONS));
         order.truncate(WaitGraph::MAX_SESSIONS);
+
         let sessions = order.iter().map(|index| {
             let session = &input.sessions[*index];
             let blocked = self.blocked_by_session[*index];
@@ -138,6 +142,7 @@ impl WaitAnalysis {
                 deadlocked: deadlocked.contains(index),
             }
         });
+
         let shown: BTreeSet<usize> = order.iter().copied().collect();
         let mut edges = Vec::new();
         let mut known = BTreeSet::new();
@@ -150,6 +155,7 @@ impl WaitAnalysis {
                     if !is_shown || !known.insert((*index, blocker, *lock_index)) {
                         continue;
                     }
+
                     edges.push(WaitEdge {
                         waiter: input.sessions[*index].id,
                         blocker: input.sessions[blocker].id,
@@ -161,6 +167,7 @@ impl WaitAnalysis {
                 }
             }
         }
+
         let deadlocks = self.deadlocks().cloned().collect();
         WaitGraph {
             sessions: sessions.collect(),
@@ -174,6 +181,7 @@ impl WaitAnalysis {
     /// readers.
     fn blockers(&self, lock: usize, waiter: usize) -> Vec<(usize, bool)> {
         const MAX_HOLDERS: usize = 16;
+
         let lock = &self.input.locks[lock];
         match lock.waiters[waiter].waits_for {
             Some(other) => lock.waiters[other]

@@ -100,6 +100,7 @@ impl WatchAnalysis {
             let path = lock.directory.path;
             let at = lock.watches.at;
             let mut latest = lock.problems(own_session);
+
             // A report without evidence does not reset a failed holder check.
             let is_open = |holder: &&(ZnodePath, Zxid)| {
                 matches!(
@@ -107,6 +108,7 @@ impl WatchAnalysis {
                     Some(HolderCheck::Unavailable | HolderCheck::Pending)
                 )
             };
+
             let still_failed: Vec<_> = self
                 .waiting_holders(path)
                 .filter(is_open)
@@ -119,6 +121,7 @@ impl WatchAnalysis {
                 Some(known) if known.at < at => Some(known.latest.clone()),
                 _ => None,
             };
+
             (
                 path.clone(),
                 LockReports {
@@ -149,6 +152,7 @@ impl WatchAnalysis {
                     let same = (old.czxid, &old.predecessor, &old.watched)
                         == (new.czxid, &new.predecessor, &new.watched);
                     let deleted = old.deleted.intersection(&new.deleted).cloned().collect();
+
                     same.then(|| {
                         (
                             path,
@@ -198,9 +202,11 @@ impl WatchAnalysis {
     ) -> HolderCheck {
         /// Older reports cannot pass the holder check.
         const MAX_AGE_MS: u64 = 10_000;
+
         let Some(reports) = self.0.get(lock) else {
             return HolderCheck::Pending;
         };
+
         let key = (holder.path.clone(), holder.czxid);
         if self.waiting_holders(lock).any(|waiting| *waiting == key) {
             return HolderCheck::Failed;
@@ -277,12 +283,14 @@ impl<'a> WatchedLock<'a> {
     fn problems(&self, own_session: Option<SessionId>) -> WatchProblems {
         /// How long a client may take to set its watch.
         const WATCH_DELAY_MS: u64 = 500;
+
         let DetectedLock {
             rule,
             recipe,
             counts,
             ..
         } = self.lock;
+
         let holder_checks = self.check_holders();
         let failed = holder_checks
             .iter()
@@ -303,6 +311,7 @@ impl<'a> WatchedLock<'a> {
         if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
             problems.silent_waiters = self.find_silent_waiters();
         }
+
         if matches!(
             rule,
             HolderRule::ReadWrite {
@@ -312,6 +321,7 @@ impl<'a> WatchedLock<'a> {
         ) {
             problems.stuck_readers = self.find_stuck_readers();
         }
+
         problems
     }
 
@@ -319,12 +329,14 @@ impl<'a> WatchedLock<'a> {
     fn has_unknown_owners(&self) -> bool {
         let holders = self.lock.rule.holders(&self.directory, MAX_SCANNED);
         let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
+
         let is_unreadable = |path: &ZnodePath| {
             self.directory
                 .tree
                 .get(path)
                 .is_some_and(|znode| !znode.readable())
         };
+
         holders
             .iter()
             .chain(&waiters)
@@ -339,10 +351,12 @@ impl<'a> WatchedLock<'a> {
                 .filter(|_| waiter.state == MemberState::Waiting)?;
             let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
             let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
+
             // It may have been about to set its watch when the servers were asked.
             if !self.watches.covers(session, waiter.czxid) || waiter.created >= self.watches.at {
                 return None;
             }
+
             let all = by_session.get(&session).cloned().unwrap_or_default();
             let watched: BTreeSet<ZnodePath> = all
                 .into_iter()
@@ -350,6 +364,7 @@ impl<'a> WatchedLock<'a> {
                 .collect();
             let is_deleted = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
             let deleted: BTreeSet<ZnodePath> = watched.iter().filter(is_deleted).cloned().collect();
+
             // A server that is behind still has the watch on a znode whose deletion it has not seen.
             let siblings_changed = self
                 .directory
@@ -360,10 +375,12 @@ impl<'a> WatchedLock<'a> {
             if !deleted.is_empty() && !self.watches.covers(session, siblings_changed) {
                 return None;
             }
+
             let is_later = |path: &ZnodePath| {
                 self.member(path)
                     .is_some_and(|member| waiter.order(&member).is_lt())
             };
+
             // Any watch on an earlier znode wakes it, too, and it then checks its position again.
             let wakes = watched.contains(&predecessor)
                 || watched
@@ -396,6 +413,7 @@ impl<'a> WatchedLock<'a> {
                 self.follow_watches(holder, &by_session),
             )
         };
+
         self.lock
             .rule
             .holders(&self.directory, MAX_SCANNED)
@@ -433,6 +451,7 @@ impl<'a> WatchedLock<'a> {
 
             let watched = by_session.get(&session).into_iter().flatten();
             let others: Vec<&ZnodePath> = watched.filter(|path| **path != member.path).collect();
+
             // The first waiter of a semaphore watches the children of a directory, which no server reports.
             let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
             if others.is_empty() && member.state == MemberState::Waiting && expected().is_some() {
@@ -441,6 +460,7 @@ impl<'a> WatchedLock<'a> {
             let next = others.into_iter().filter_map(|path| self.member(path));
             open.extend(next.filter(|next| seen.insert(next.path.clone())));
         }
+
         check
     }
 
@@ -450,6 +470,7 @@ impl<'a> WatchedLock<'a> {
             .rule
             .waiters(&self.directory, MAX_SCANNED)
             .into_iter();
+
         let stuck = waiters
             .filter(|waiter| waiter.mode == LockMode::Write)
             .filter_map(|writer| {
@@ -459,6 +480,7 @@ impl<'a> WatchedLock<'a> {
                 };
                 let reader = sessions
                     .find_map(|session| self.only_member(*session).filter(is_earlier_reader))?;
+
                 Some(StuckReader {
                     reader: (reader.path, reader.czxid),
                     writer: (writer.path, writer.czxid),
@@ -472,11 +494,13 @@ impl<'a> WatchedLock<'a> {
             self.lock.rule,
             HolderRule::KazooSemaphore | HolderRule::CuratorSemaphore
         );
+
         let is_queued = |path: &ZnodePath| {
             // The leases of a semaphore are watched for other reasons, too.
             let member = self.member(path);
             member.is_some_and(|member| !is_semaphore || member.state == MemberState::Waiting)
         };
+
         let watched = self
             .watches
             .by_path
@@ -484,6 +508,7 @@ impl<'a> WatchedLock<'a> {
             .filter(|(path, _)| is_queued(path));
         let watched = watched
             .flat_map(|(path, sessions)| sessions.iter().map(move |session| (path, *session)));
+
         watched
             .filter(|(path, session)| {
                 Some(*session) != own_session && !self.has_znode_near(*session, path)

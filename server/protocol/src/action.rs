@@ -189,6 +189,7 @@ mod tests {
             action.target().and_then(|target| target.session),
             Some(SessionId(1))
         );
+
         let evict: Action = serde_json::from_str(r#"{"type":"evict","session":"0x1"}"#).unwrap();
         assert_eq!(
             evict,
@@ -200,9 +201,11 @@ mod tests {
             (evict.target(), evict.path(), evict.name()),
             (None, None, "evict")
         );
+
         let persistent =
             r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
         assert!(serde_json::from_str::<Action>(persistent).is_ok());
+
         for wrong in [
             r#"{"type":"explode","path":"/a","czxid":"7","version":0}"#,
             r#"{"type":"release","path":"a","czxid":"7","version":0}"#,

@@ -459,6 +459,7 @@ impl LockBody {
                 .map(|member| member.with_age(now))
                 .collect();
         }
+
         Self {
             because: None,
             remedies: None,

@@ -119,6 +119,7 @@ mod tests {
         for role in Role::ALL {
             assert_eq!(serde_json::to_string(&role).unwrap(), format!("\"{role}\""));
         }
+
         for mode in [
             AuthMode::None,
             AuthMode::Static,

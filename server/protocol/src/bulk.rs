@@ -296,6 +296,7 @@ mod tests {
             let request: BulkRequest = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&request).unwrap(), text);
         }
+
         for wrong in [
             r#"{"action":{"type":"release"},"select":{"queue":"/q"}}"#,
             r#"{"action":{"type":"requeue","to":"head"},"select":{"queue":"/q"}}"#,

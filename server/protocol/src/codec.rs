@@ -174,5 +174,6 @@ pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
             return Some(number);
         }
     }
+
     None
 }

@@ -215,6 +215,7 @@ impl Content {
             }
             _ => return Err(DeltaMismatch),
         }
+
         Ok(())
     }
 }
@@ -226,6 +227,7 @@ fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
     let (kept, append) = after.events.split_at(first_new);
     let continues = before.events.ends_with(kept)
         && (kept.len() == before.events.len() || after.events.len() == after.limit as usize);
+
     continues.then(|| Delta::Journal {
         dropped: after.dropped,
         newest: after.newest,
@@ -244,6 +246,7 @@ impl<T: Row> RowChanges<T> {
         let kept: HashSet<Cow<'_, str>> = after.iter().map(Row::key).collect();
         let is_removed = |row: &&T| !kept.contains(&row.key());
         let differs = |row: &&T| old.get(&row.key()) != Some(row);
+
         Self {
             remove: before
                 .iter()
@@ -262,6 +265,7 @@ impl<T: Row> RowChanges<T> {
         if self.is_empty() {
             return;
         }
+
         let removed = self.remove.iter().map(|key| Cow::from(key.as_str()));
         let replaced: HashSet<Cow<'_, str>> =
             removed.chain(self.upsert.iter().map(Row::key)).collect();

@@ -41,6 +41,7 @@ pub fn escape_invisible(text: &str) -> String {
             escaped.push(c);
         }
     }
+
     escaped
 }
 
@@ -59,6 +60,7 @@ mod tests {
             escape_invisible("b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"),
             "b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"
         );
+
         let twice = escape_invisible(&escape_invisible("a\u{feff}\u{7f}"));
         assert_eq!(
             twice,

@@ -63,9 +63,11 @@ impl fmt::Display for Timestamp {
     /// written as milliseconds.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const YEAR_10000: i64 = 253_402_300_800_000;
+
         if !(0..YEAR_10000).contains(&self.0) {
             return write!(f, "{}ms", self.0);
         }
+
         let time = UNIX_EPOCH + Duration::from_millis(self.0.unsigned_abs());
         if !f.alternate() {
             return fmt::Display::fmt(&humantime::format_rfc3339_millis(time), f);
@@ -123,6 +125,7 @@ impl std::str::FromStr for Timestamp {
         {
             return Ok(Self(millis));
         }
+
         let time = humantime::parse_rfc3339(text).map_err(|_| ParseIdError::Timestamp)?;
         let since = time
             .duration_since(UNIX_EPOCH)
@@ -199,17 +202,20 @@ mod tests {
                 Timestamp(number),
                 "{text}"
             );
+
             let text = serde_json::to_string(&SessionId(number)).unwrap();
             assert_eq!(
                 serde_json::from_str::<SessionId>(&text).unwrap(),
                 SessionId(number)
             );
+
             let bytes = postcard::to_stdvec(&Timestamp(number)).unwrap();
             assert_eq!(
                 postcard::from_bytes::<Timestamp>(&bytes).unwrap(),
                 Timestamp(number)
             );
         }
+
         for text in ["", "0x", "12", "0x+1", "0x11112222333344445"] {
             assert!(text.parse::<SessionId>().is_err(), "{text}");
         }

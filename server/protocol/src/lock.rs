@@ -222,9 +222,11 @@ impl<'de> Deserialize<'de> for RecipeNames {
             One(String),
             Several(Vec<String>),
         }
+
         if !deserializer.is_human_readable() {
             return Vec::deserialize(deserializer).map(Self);
         }
+
         Ok(match Names::deserialize(deserializer)? {
             Names::One(name) => Self(vec![name]),
             Names::Several(names) => Self(names),
@@ -274,6 +276,7 @@ impl Lock {
         let waiting = since(self.waiting_since);
         let behind = -i64::from(self.behind);
         let blocked = -i64::from(self.blocked);
+
         match sort {
             LockSort::Blocked => [behind, blocked, held],
             LockSort::Held => [held, behind, blocked],

@@ -40,6 +40,7 @@ impl ZnodePath {
         let Some(rest) = text.strip_prefix('/') else {
             return Err(PathError::NotAbsolute);
         };
+
         if !rest.is_empty() {
             rest.split('/').try_for_each(check_segment)?;
         }
@@ -51,11 +52,13 @@ impl ZnodePath {
         if name.contains('/') {
             return Err(PathError::EmptySegment);
         }
+
         check_segment(name)?;
         let mut text = String::with_capacity(self.0.len() + 1 + name.len());
         if !self.is_root() {
             text.push_str(&self.0);
         }
+
         text.push('/');
         text.push_str(name);
         if text.len() > Self::MAX_BYTES {
@@ -181,6 +184,7 @@ mod tests {
         for (text, error) in cases {
             assert_eq!(ZnodePath::parse(text), Err(error), "{text:?}");
         }
+
         assert_eq!(
             ZnodePath::parse(&"/a".repeat(40_000)),
             Err(PathError::TooLong)

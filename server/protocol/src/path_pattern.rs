@@ -48,6 +48,7 @@ impl PathPattern {
             text if text.contains("**") => Err(PathPatternError::Stars),
             text => Ok(Segment::One(text.to_owned())),
         };
+
         let segments = text
             .segments()
             .map(segment)
@@ -143,6 +144,7 @@ impl PathPattern {
         if progress.is_dead_end() {
             return progress;
         }
+
         let next = self
             .segments
             .iter()
@@ -196,8 +198,10 @@ pub fn glob_matches(pattern: &str, name: &str) -> bool {
     let Some(mut name) = name.strip_prefix(first) else {
         return false;
     };
+
     let mut parts = rest.split('*');
     let last = parts.next_back().unwrap_or_default();
+
     // The first occurrence of a part leaves the most room for the next ones, so there is no need to backtrack.
     for part in parts {
         match name.split_once(part) {
@@ -205,6 +209,7 @@ pub fn glob_matches(pattern: &str, name: &str) -> bool {
             None => return false,
         }
     }
+
     name.ends_with(last)
 }
 
@@ -312,6 +317,7 @@ mod tests {
                 "{wrong}"
             );
         }
+
         for wrong in ["/app/a**", "/app/***", "/a**/b"] {
             assert_eq!(
                 PathPattern::parse(wrong),
@@ -319,6 +325,7 @@ mod tests {
                 "{wrong}"
             );
         }
+
         assert!(PathPattern::parse(&"/**".repeat(PathPattern::MAX_SEGMENTS)).is_ok());
         let long = "/a".repeat(PathPattern::MAX_SEGMENTS + 1);
         assert_eq!(PathPattern::parse(&long), Err(PathPatternError::TooLong));

@@ -193,6 +193,7 @@ mod tests {
             }),
             FrameOutcome::Changed(id)
         );
+
         let next = ServerFrame::Delta {
             id,
             from: at(4),
@@ -201,6 +202,7 @@ mod tests {
         };
         assert_eq!(replica.receive(next), FrameOutcome::Changed(id));
         assert_eq!(replica.content(id), Some(&list(2)));
+
         let after_a_gap = ServerFrame::Delta {
             id,
             from: at(10),
@@ -213,6 +215,7 @@ mod tests {
         );
         assert_eq!(replica.content(id), None);
         assert_eq!(replica.subscribe_frames(), vec![subscribe]);
+
         replica.unsubscribe(id);
         let late = ServerFrame::Snapshot {
             id,

@@ -142,6 +142,7 @@ impl View {
             | Self::Waits
             | Self::Node { .. } => {}
         }
+
         self
     }
 }

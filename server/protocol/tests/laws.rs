@@ -232,6 +232,7 @@ fn queue_detail() -> impl Strategy<Value = QueueDetail> {
 
 fn child_list() -> impl Strategy<Value = ChildList> {
     use ChildSort::{Created, Descendants, Name, Number, Size};
+
     select(&[Name, Number, Created, Size, Descendants]).prop_flat_map(|sort| {
         let rows = rows(child(), move |a, b| a.order(b, sort));
         let list = move |(stat, readable, total, start, rows)| ChildList {
@@ -281,6 +282,7 @@ fn journal() -> impl Strategy<Value = Journal> {
             previous_zxid: None,
             note: None,
         };
+
         Journal {
             limit,
             dropped: 0,

@@ -38,8 +38,10 @@ pub(super) async fn replace_acls(
             .map(|change| change.read_old(session))
             .collect(),
     );
+
     for change in changes {
         let Some(old) = reads.next().await else { break };
+
         match old {
             Ok(old) => {
                 unchanged.push(change);
@@ -58,12 +60,14 @@ pub(super) async fn replace_acls(
             Err(failure) => return Err(failure),
         }
     }
+
     if !saved.is_empty() {
         audit
             .save_snapshots(audit_id, saved)
             .await
             .map_err(Refusal::from)?;
     }
+
     reach("kept").await;
     reach("read_again").await;
     let mut writes = pipelined(
@@ -72,10 +76,12 @@ pub(super) async fn replace_acls(
             .map(|&change| change.write(session))
             .collect(),
     );
+
     for change in unchanged {
         let Some(written) = writes.next().await else {
             break;
         };
+
         match written {
             Ok(()) => {}
             Err(Failure::Refused { refusal, .. }) => {
@@ -84,6 +90,7 @@ pub(super) async fn replace_acls(
             Err(failure) => return Err(failure),
         }
     }
+
     reach("committed").await;
     match skipped.first() {
         Some((_, refusal)) if skipped.len() == changes.len() => Err(refusal.clone().into()),
@@ -117,6 +124,7 @@ pub(super) async fn resolve_acls(
         };
         skipped.push((change.znode.path.clone(), refusal));
     }
+
     Ok(if skipped.len() < changes.len() {
         Ok(Commit {
             skipped,
@@ -144,6 +152,7 @@ impl AclChange {
             }),
             _ => None,
         };
+
         let changes: Option<Vec<Self>> = plan
             .steps
             .iter()
@@ -164,6 +173,7 @@ impl AclChange {
     async fn read_old(&self, session: &SessionHandle) -> Result<ZnodeSnapshot, Failure> {
         let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
         self.verify(&stat)?;
+
         // The data stays in ZooKeeper.
         Ok(ZnodeSnapshot {
             path: self.znode.path.clone(),
@@ -179,6 +189,7 @@ impl AclChange {
         // Unlike `stat`, this also works with ADMIN permission alone.
         let (_, stat) = session.acl_and_stat(path).await?;
         self.verify(&stat)?;
+
         match session.set_acl(path, &self.acl, self.version).await {
             Ok(_) => Ok(()),
             Err(error) if error.is_refusal() => Err(error.into()),
@@ -213,15 +224,18 @@ impl AclChange {
                     .set_acl(path, &session.acl(path).await?, self.version)
                     .await
             };
+
             return match write_back.await {
                 // Without ADMIN, the request fails, too.
                 Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
                 Err(error) => Err(error),
             };
         }
+
         if stat.aversion != self.version.wrapping_add(1) {
             return Ok(None);
         }
+
         match session.acl(path).await {
             Ok(acl) => Ok(Some(without_hashes(&acl) == without_hashes(&self.acl))),
             // The console may have lost access by this change.
@@ -253,6 +267,7 @@ fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
     if entry.scheme != "password" {
         return Ok(entry);
     }
+
     match entry.id.split_once(':') {
         // ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
         Some((user, password)) if !user.is_empty() && !password.is_empty() => {
@@ -281,6 +296,7 @@ mod tests {
             id: id.to_owned(),
             permissions: 1,
         };
+
         // The example of ZooKeeper's programmer's guide.
         let hashed = hash_password(entry("password", "super:admin")).unwrap();
         assert_eq!(
@@ -291,6 +307,7 @@ mod tests {
             hash_password(entry("sasl", "ana")).unwrap(),
             entry("sasl", "ana")
         );
+
         for id in ["ana", "ana:", ":secret"] {
             assert!(
                 !hash_password(entry("password", id))

@@ -41,9 +41,11 @@ impl Actions {
                 "`reason` must have at most 500 characters",
             ));
         }
+
         let app = &self.app;
         app.authorize_change(principal, Permission::Approve, "approval")
             .await?;
+
         let request = self
             .approvals
             .list()
@@ -60,10 +62,12 @@ impl Actions {
         app.audit
             .record_if_denied(principal, "approval", Some(&request.cluster), None, checked)
             .await?;
+
         if approve && context.has_changed(&request.plan).await {
             let detail = "the plan has changed since the request; request approval again";
             return Err(Refusal::new(RefusalCode::Changed, detail));
         }
+
         let verb = if approve { "approve" } else { "reject" };
         let detail = format!(
             "{verb} the plan {} of {}: {reason}",
@@ -73,6 +77,7 @@ impl Actions {
             .audit
             .record_event_intent(principal, "approval", detail)
             .await?;
+
         let decided = self
             .approvals
             .decide(principal, id, &decision.digest, approve, reason);
@@ -158,6 +163,7 @@ impl Approvals {
         else {
             return Ok(None);
         };
+
         match body.state {
             ApprovalState::Waiting => Ok(None),
             ApprovalState::Approved => {
@@ -171,6 +177,7 @@ impl Approvals {
                     .decided_why
                     .map(|reason| format!(" ({reason})"))
                     .unwrap_or_default();
+
                 Err(Refusal::new(
                     RefusalCode::Rejected,
                     format!("{by} rejected this{reason}; nothing was done"),
@@ -192,6 +199,7 @@ impl Approvals {
         {
             return Ok((body.clone(), false));
         }
+
         let own = requests
             .iter()
             .filter(|body| body.requested_by_subject == principal.subject)
@@ -201,6 +209,7 @@ impl Approvals {
                 "too many requests are waiting for approval; try again when some have been decided";
             return Err(Refusal::new(RefusalCode::TooMany, detail));
         }
+
         let now = clock::now();
         let lifetime = i64::try_from(Self::LIFETIME.as_millis()).unwrap_or_default();
         let body = ApprovalBody {
@@ -219,6 +228,7 @@ impl Approvals {
             changed: false,
         };
         requests.insert(body.id.clone(), body.clone());
+
         Ok((body, true))
     }
 
@@ -265,6 +275,7 @@ impl Approvals {
             let detail = "another person must decide your own request";
             return Err(Refusal::new(RefusalCode::Forbidden, detail));
         }
+
         if body.plan.digest != digest {
             let detail =
                 "the plan of this request has changed since you opened it; review it again";
@@ -277,6 +288,7 @@ impl Approvals {
                 format!("{by} has already decided this request"),
             ));
         }
+
         body.state = if approve {
             ApprovalState::Approved
         } else {
@@ -349,12 +361,14 @@ mod tests {
                 .unwrap()
                 .is_none()
         );
+
         let code = |principal: &Principal, digest: &str| {
             approvals
                 .decide(principal, &request.id, digest, true, "")
                 .unwrap_err()
                 .code
         };
+
         assert_eq!(code(&ann, "1"), RefusalCode::Forbidden, "her own request");
         let other_session = principal("local:ann", Role::Admin);
         assert_eq!(
@@ -367,10 +381,12 @@ mod tests {
             RefusalCode::Forbidden
         );
         assert_eq!(code(&bob, "2"), RefusalCode::Changed, "another plan");
+
         let changes = approvals.requests.change_count();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
         assert!(approvals.requests.change_count() > changes);
         assert_eq!(code(&bob, "1"), RefusalCode::Changed, "already decided");
+
         for (principal, other) in [
             (&bob, request_for(&one)),
             (&ann, request_for(&two)),
@@ -404,17 +420,20 @@ mod tests {
                 "{other:?}"
             );
         }
+
         drop(
             approvals
                 .lease_approval(&ann, request_for(&one))
                 .unwrap()
                 .expect("approved"),
         );
+
         let lease = approvals
             .lease_approval(&ann, request_for(&one))
             .unwrap()
             .expect("not used yet");
         assert_eq!(lease.consume().decided_by.as_deref(), Some("local:bob"));
+
         assert!(
             approvals
                 .lease_approval(&ann, request_for(&one))
@@ -432,11 +451,13 @@ mod tests {
         approvals
             .decide(&bob, &request.id, "1", false, "not now")
             .unwrap();
+
         let refusal = approvals
             .lease_approval(&ann, request_for(&plan))
             .unwrap_err();
         assert_eq!(refusal.code, RefusalCode::Rejected);
         assert!(refusal.detail.contains("local:bob") && refusal.detail.contains("not now"));
+
         assert!(
             approvals
                 .lease_approval(&ann, request_for(&plan))
@@ -452,6 +473,7 @@ mod tests {
         let two = plan("2");
         let (approved, _) = approvals.request(&ann, request_for(&one)).unwrap();
         approvals.decide(&bob, &approved.id, "1", true, "").unwrap();
+
         let (waiting, _) = approvals.request(&ann, request_for(&two)).unwrap();
         approvals.requests.lock().expire();
         let refusal = approvals
@@ -474,6 +496,7 @@ mod tests {
         let plan = plan("1");
         let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
+
         let lease = approvals
             .lease_approval(&ann, request_for(&plan))
             .unwrap()

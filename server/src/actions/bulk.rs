@@ -90,21 +90,25 @@ impl ActionContext {
         let planned = audit
             .record_if_denied(principal, kind, Some(self.name()), None, planned)
             .await;
+
         let visible = self.visible_revision();
         let job = planned.map_err(|mut refusal| {
             visible.redact_text(None, &mut refusal.detail);
             refusal
         })?;
+
         let mut plan = job.plan.clone();
         let requirements = job.requirements.clone();
         if requirements.approvals > 0 {
             plan.warnings
                 .push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
         }
+
         self.actions.bulk_jobs.add(job);
         plan.refused
             .iter_mut()
             .for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
+
         Ok(BulkPlanBody {
             plan,
             requirements: requirements.into(),
@@ -137,15 +141,18 @@ impl ActionContext {
         if job.is_started_with(&request.idempotency_key)? {
             return Ok(());
         }
+
         let jobs = &self.actions.bulk_jobs;
         // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
         check_running_jobs(&jobs.0.lock())?;
+
         let justification = Justification {
             reason: request.reason.trim(),
             ticket: request.ticket.as_deref().map(str::trim),
             confirmed: true,
             approved: false,
         };
+
         let principal = &self.principal;
         let permissions = Permission::for_action(&job.items[0].action);
         let permit = self
@@ -159,6 +166,7 @@ impl ActionContext {
                 &justification,
             )
             .map_err(explain_approval)?;
+
         jobs.start(job, &request.idempotency_key, &principal.name)?;
         let run = BulkRun {
             context: self.clone(),
@@ -177,6 +185,7 @@ impl ActionContext {
                 );
             }
         });
+
         Ok(())
     }
 
@@ -197,6 +206,7 @@ impl ActionContext {
             let detail = "stopping a bulk job requires the role operator";
             return Err(Refusal::new(RefusalCode::Forbidden, detail));
         }
+
         let job = self.visible_job(digest)?;
         job.request_stop();
         let detail = format!(
@@ -204,6 +214,7 @@ impl ActionContext {
             job.plan.subject,
             self.name()
         );
+
         // The job stops even if this cannot be recorded.
         self.app
             .audit
@@ -241,6 +252,7 @@ impl ActionContext {
         progress
             .results
             .retain(|result| visible.visibility().can_see(&result.path));
+
         let details = progress
             .results
             .iter_mut()
@@ -262,6 +274,7 @@ impl BulkJobs {
         {
             return;
         }
+
         jobs.insert(job.plan.digest.clone(), Arc::new(job));
         let items = |jobs: &BTreeMap<_, Arc<BulkJob>>| {
             jobs.values().map(|job| job.items.len()).sum::<usize>()
@@ -319,6 +332,7 @@ impl BulkJob {
         if progress.idempotency_key.is_some() {
             return Err(already_started());
         }
+
         progress.idempotency_key = Some(key.to_owned());
         progress.started_by = Some(name.to_owned());
         progress.started_at = Some(clock::now());
@@ -370,6 +384,7 @@ impl BulkJob {
                     .count(),
             )
         };
+
         let results: Vec<BulkResult> = progress
             .results
             .iter()
@@ -378,6 +393,7 @@ impl BulkJob {
             .cloned()
             .collect();
         let next = after + results.len();
+
         BulkProgress {
             digest: self.plan.digest.clone(),
             action: self.plan.action.clone(),
@@ -481,6 +497,7 @@ mod tests {
         };
         assert_eq!(code(&job, "local:ann"), None);
         assert_eq!(code(&job, "local:bob"), Some(RefusalCode::UnknownPlan));
+
         job.planned_at = Instant::now().checked_sub(PLAN_LIFETIME).unwrap();
         assert_eq!(code(&job, "local:ann"), Some(RefusalCode::UnknownPlan));
         job.start("k", "ann").unwrap();
@@ -493,6 +510,7 @@ mod tests {
         let job = job();
         assert!(!job.is_started() && !job.is_running());
         assert!(!job.is_started_with("k").unwrap());
+
         job.start("k", "ann").unwrap();
         assert!(job.is_started_with("k").unwrap());
         assert_eq!(
@@ -503,6 +521,7 @@ mod tests {
             job.start("k", "ann").unwrap_err().code,
             RefusalCode::BadRequest
         );
+
         job.request_stop();
         assert!(job.is_stopping() && job.is_running());
         job.end(BulkState::Stopped, None);
@@ -516,11 +535,13 @@ mod tests {
             let mut job = job();
             job.plan.digest = number.to_string();
             jobs.add(job);
+
             let job = jobs.0.lock()[&number.to_string()].clone();
             let refusal = jobs
                 .start(&job, "k", "ann")
                 .err()
                 .map(|refusal| refusal.code);
+
             assert_eq!(
                 refusal,
                 (number == MAX_RUNNING).then_some(RefusalCode::TooMany)

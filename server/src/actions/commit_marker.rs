@@ -34,6 +34,7 @@ pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error
     if session.exists(&parent()).await? {
         return Ok(true);
     }
+
     for path in [parent().parent().unwrap_or_else(ZnodePath::root), parent()] {
         match session.create(&path, b"").await {
             Ok(()) | Err(Error::NodeExists) => {}
@@ -41,6 +42,7 @@ pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error
             Err(error) => return Err(error),
         }
     }
+
     Ok(true)
 }
 
@@ -59,6 +61,7 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&parent()).await else {
         return;
     };
+
     names.sort_unstable();
     let next = names.partition_point(|name| name.as_str() <= id);
     names.rotate_left(next);
@@ -79,6 +82,7 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
         .max()
         .unwrap_or_default()
         .min(clock::now());
+
     for (path, stat) in markers {
         if stat.ctime.millis_until(now) > MARKER_LIFETIME_MS {
             session.delete(&path, stat.version).await.ok();
@@ -101,6 +105,7 @@ pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<b
         // The parent was deleted after the transaction, and its markers with it. Retry until an administrator has created it again.
         return Err(Error::NoAuth);
     }
+
     match session.create(&path(id), VOID).await {
         Ok(()) => Ok(false),
         Err(Error::NodeExists) => {

@@ -86,6 +86,7 @@ impl Execution {
             ticket: ticket.map(str::to_owned),
             ..new_action(&context.principal, audit_id, plan.action.name())
         };
+
         let restored = match &plan.action {
             Action::Restore(restore) => context.restorable_snapshots(restore).await?.1,
             _ => Vec::new(),
@@ -98,6 +99,7 @@ impl Execution {
             marker: Marker::Preferred,
         };
         execution.update_target();
+
         Ok(execution)
     }
 
@@ -110,6 +112,7 @@ impl Execution {
             .first()
             .filter(|_| target.is_some())
             .map(ExpectedZnode::target);
+
         if let Some(ZnodeSnapshot { path, stat, .. }) = self.restored.first() {
             self.entry.path = Some(path.to_string());
             self.entry.identity = Some(AuditIdentity {
@@ -147,6 +150,7 @@ impl Execution {
             .wait_for(MIRROR_TIMEOUT, is_mirrored)
             .await
             .id;
+
         let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
         Ok(ExecutionResult {
@@ -169,6 +173,7 @@ impl Execution {
                 .is_none_or(|znode| znode.stat().version != *version),
             _ => true,
         };
+
         self.plan.deleted_znodes().all(is_gone)
             && self.plan.steps.iter().all(is_written)
             && commit
@@ -184,9 +189,11 @@ impl Execution {
             let detail = "this console was started with --read-only, so it cannot change anything";
             return Err(Refusal::new(RefusalCode::ReadOnly, detail));
         }
+
         reach("reviewed").await;
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
+
         let mut verdict = self.commit_when_free(context).await;
         if let Ok(commit) = &mut verdict {
             commit.gone = wait_for_revoke(context, &self.plan).await;
@@ -201,8 +208,10 @@ impl Execution {
                 Err(_) => action.resolve_later(app, cluster),
             }
         }
+
         record_verdict(app, cluster, &self.entry, &verdict).await;
         reach("concluded").await;
+
         if let Some(changes) = AclChange::all_of(&self.plan) {
             context
                 .mirror
@@ -214,6 +223,7 @@ impl Execution {
                 )
                 .await;
         }
+
         Ok(verdict)
     }
 
@@ -229,6 +239,7 @@ impl Execution {
         if is_item_free(&context.mirror.current(), &self.plan.action).is_none() {
             return self.commit(&session, &app.audit).await;
         }
+
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
         loop {
             let revision = context.mirror.current().id;
@@ -238,6 +249,7 @@ impl Execution {
                 &self.permit,
                 affected_paths(&self.plan),
             )?;
+
             let verdict = self.commit(&session, &app.audit).await;
             let Err(Failure::Refused { refusal, .. }) = &verdict else {
                 return verdict;
@@ -247,6 +259,7 @@ impl Execution {
             {
                 return verdict;
             }
+
             self.marker = Marker::Required;
             self.plan = wait_until_free(context, &self.plan, revision, deadline).await?;
             self.update_target();
@@ -267,6 +280,7 @@ impl Execution {
             let detail = "the permit is for other paths; nothing was done";
             return Err(Failure::refused(RefusalCode::Internal, detail));
         }
+
         if let Some(changes) = AclChange::all_of(plan) {
             return replace_acls(session, &changes, &entry.audit_id, audit).await;
         }
@@ -276,6 +290,7 @@ impl Execution {
         let mut has_marker =
             commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
+
         let mut transaction = Transaction::build(session, plan, entry, restored, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
@@ -286,12 +301,14 @@ impl Execution {
                 .map_err(Refusal::from)?;
             self.marker = Marker::Missing;
         }
+
         self.save_changed(session, &znodes, audit).await?;
         reach("kept").await;
 
         // Other clients may have changed the znodes in the meantime.
         transaction.verify_again(session, plan).await?;
         reach("read_again").await;
+
         let marker_index = has_marker.then(|| transaction.writes.len() - 1);
         let mut result = session.commit(&transaction.writes).await;
 
@@ -320,6 +337,7 @@ impl Execution {
                 let session = session.clone();
                 let audit_id = entry.audit_id.clone();
                 tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
+
                 Ok(Commit {
                     created: transaction.created_paths(plan, created),
                     warning: (!has_marker).then(|| LIKELY_OUTCOME.to_owned()),
@@ -352,11 +370,13 @@ impl Execution {
         if returns_items(&self.plan.action) {
             return Ok(());
         }
+
         let mut snapshots = Vec::new();
         for step in &self.plan.steps {
             let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else {
                 continue;
             };
+
             let znode = znodes.get(path).ok_or_else(missing_identity)?;
             if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
                 snapshots.push(async move {
@@ -370,9 +390,11 @@ impl Execution {
                 });
             }
         }
+
         if snapshots.is_empty() {
             return Ok(());
         }
+
         let snapshots = pipelined(snapshots).try_collect().await?;
         audit
             .save_snapshots(&self.entry.audit_id, snapshots)
@@ -406,6 +428,7 @@ async fn wait_until_free(
         );
         return Err(Refusal::new(RefusalCode::Taken, detail));
     }
+
     let next = plan_following(&revision, context.name(), &plan.action)?;
     if next.digest != plan.digest {
         let detail = "the item or its queue has changed, so nothing was done; plan again";
@@ -429,6 +452,7 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     if revision.tree.get(created).is_some() {
         return true;
     }
+
     let is_sequential = |step: &Step| matches!(step, Step::Move { .. } | Step::Create { .. });
     if !plan.steps.iter().any(is_sequential) {
         // Only items that return to the head of their queue can be taken this fast.
@@ -436,6 +460,7 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
             .deleted_znodes()
             .any(|znode| znode.path.parent() == created.parent());
     }
+
     // Sequence numbers count the children that a directory has had.
     let number = created
         .name()
@@ -444,6 +469,7 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     let directory = created
         .parent()
         .and_then(|directory| revision.tree.get(&directory));
+
     directory.is_some_and(|directory| {
         number
             .parse()
@@ -503,6 +529,7 @@ impl OpenAction {
                 Err(Failure::not_committed())
             });
         }
+
         // A transaction deletes all of its znodes or none.
         let Some(plan) = self
             .plan
@@ -511,6 +538,7 @@ impl OpenAction {
         else {
             return Ok(Err(Failure::Undecidable));
         };
+
         session.sync().await?;
         for ExpectedZnode { path, czxid, .. } in plan.deleted_znodes() {
             let still_exists = match session.stat(path).await {
@@ -525,6 +553,7 @@ impl OpenAction {
                 return Ok(Err(Failure::refused(RefusalCode::Unreachable, detail)));
             }
         }
+
         Ok(Ok(Commit {
             warning: Some(LIKELY_OUTCOME.to_owned()),
             ..Commit::default()
@@ -557,12 +586,14 @@ async fn record_verdict(
         Err(Failure::Undecidable) => ("unknown", Some(UNKNOWABLE_OUTCOME.to_owned()), None),
     };
     app.metrics.count_action(entry, outcome);
+
     let note = describe_action(entry, outcome);
     let path = entry
         .path
         .as_deref()
         .and_then(|path| ZnodePath::parse(path).ok());
     cluster.record_action(path, note);
+
     let recorded = async {
         if let Ok(Commit { skipped, .. }) = verdict
             && !skipped.is_empty()
@@ -572,6 +603,7 @@ async fn record_verdict(
                 .discard_snapshots(&entry.audit_id, &skipped)
                 .await?;
         }
+
         app.audit
             .record_outcome(entry, outcome, detail, created)
             .await
@@ -588,6 +620,7 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     if app.config.read_only {
         return Ok(());
     }
+
     for intent in app.audit.open_actions().await? {
         let Some(cluster) = app.cluster(&intent.cluster) else {
             let audit_id = &intent.audit_id;
@@ -599,10 +632,12 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             );
             continue;
         };
+
         let plan = intent
             .plan
             .clone()
             .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+
         // Old markers may have been deleted.
         let has_marker = intent.detail.as_deref() != Some(NO_MARKER_DETAIL)
             && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
@@ -613,6 +648,7 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
         }
         .resolve_later(app, cluster);
     }
+
     Ok(())
 }
 

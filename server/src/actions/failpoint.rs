@@ -34,6 +34,7 @@ mod armed {
         if armed != name {
             return None;
         }
+
         if when == "panic" {
             fs::remove_file(&arm).ok()?;
             #[expect(clippy::panic, reason = "a test needs it")]
@@ -41,6 +42,7 @@ mod armed {
                 panic!("failpoint {name}");
             }
         }
+
         let count = REACHED.fetch_add(1, Ordering::Relaxed) + 1;
         if when.parse() != Ok(count) {
             return None;

@@ -53,6 +53,7 @@ impl IdempotencyKeys {
                         result: None,
                     },
                 );
+
                 Ok(KeyStatus::New(Attempt {
                     keys: self,
                     key: key.to_owned(),
@@ -81,6 +82,7 @@ impl Attempt<'_> {
         if let Some(request) = state.requests.get_mut(&self.key) {
             request.result = Some(result);
         }
+
         state.finished.push_back(self.key.clone());
         if state.finished.len() > IdempotencyKeys::MAX_FINISHED
             && let Some(oldest) = state.finished.pop_front()
@@ -115,11 +117,13 @@ mod tests {
         let Ok(KeyStatus::New(first)) = keys.begin("k", "p") else {
             panic!("a new key")
         };
+
         assert_eq!(keys.begin("k", "p").unwrap_err().code, RefusalCode::Running);
         drop(first);
         let Ok(KeyStatus::New(second)) = keys.begin("k", "p") else {
             panic!("an abandoned key")
         };
+
         let result = ExecutionResult {
             outcome: Outcome::Done,
             refusal: None,
@@ -130,6 +134,7 @@ mod tests {
         };
         second.finish(result.clone());
         assert!(matches!(keys.begin("k", "p"), Ok(KeyStatus::Finished(known)) if *known == result));
+
         assert_eq!(
             keys.begin("k", "q").unwrap_err().code,
             RefusalCode::BadRequest

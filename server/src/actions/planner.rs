@@ -49,6 +49,7 @@ impl ActionContext {
             }
             _ => {}
         }
+
         self.mirror.current()
     }
 
@@ -56,6 +57,7 @@ impl ActionContext {
     async fn refresh_lock_watches(&self, action: &Action) {
         let deadline = Instant::now() + HOLDER_CHECK_TIMEOUT;
         let oldest = clock::ago(session_info::WATCHES_INTERVAL);
+
         let reported_at = |revision: &Revision, lock: &ZnodePath| {
             revision
                 .session_report
@@ -63,6 +65,7 @@ impl ActionContext {
                 .get(lock)
                 .map(|watches| watches.at)
         };
+
         let mut revision = self.mirror.current();
         loop {
             let locks = unchecked_locks(&revision, action, oldest);
@@ -70,6 +73,7 @@ impl ActionContext {
             if locks.is_empty() || remaining.is_zero() || !revision.info.status.allows_actions() {
                 return;
             }
+
             let last = locks
                 .iter()
                 .filter_map(|lock| reported_at(&revision, lock))
@@ -80,6 +84,7 @@ impl ActionContext {
                 Timestamp(last.0 + 1),
                 Instant::now(),
             );
+
             let are_newer = |revision: &Revision| {
                 locks
                     .iter()
@@ -124,6 +129,7 @@ impl ActionContext {
         {
             self.check_acl_version(path, *acl_version).await?;
         }
+
         Ok(plan)
     }
 
@@ -143,6 +149,7 @@ impl ActionContext {
             acl_version: snapshot.stat.aversion,
             acl: snapshot.acl.clone(),
         });
+
         plan_restore(
             revision,
             self.name(),
@@ -161,6 +168,7 @@ impl ActionContext {
         let Some(session) = self.mirror.session() else {
             return Ok(());
         };
+
         match session.stat(path).await {
             Ok(Some(stat)) if stat.aversion != acl_version => {
                 self.mirror.read_again(vec![path.clone()]).await;
@@ -189,6 +197,7 @@ impl ActionContext {
                 let not_before = put
                     .not_before
                     .or_else(|| is_delay_queue.then_some(Due::Now));
+
                 Action::Put(Put {
                     not_before: not_before.map(resolve_due),
                     ..put
@@ -201,6 +210,7 @@ impl ActionContext {
                     let detail = "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`";
                     return Err(Refusal::new(RefusalCode::BadRequest, detail));
                 }
+
                 Action::DeadLetter(DeadLetter {
                     to: configured,
                     ..dead_letter
@@ -218,6 +228,7 @@ impl ActionContext {
                     }
                     action => self.resolve_defaults(revision, action),
                 };
+
                 let actions = batch
                     .actions
                     .iter()
@@ -248,6 +259,7 @@ impl ActionContext {
                 "this action was done in another cluster; restore it there",
             ));
         }
+
         if !action
             .lines
             .iter()
@@ -257,6 +269,7 @@ impl ActionContext {
                 "this action was not done, so there is nothing to restore",
             ));
         }
+
         let mut snapshots = audit.snapshots(&restore.audit_id).await?;
         snapshots.sort_by(|a, b| a.path.cmp(&b.path));
         let Some(first) = snapshots.first() else {
@@ -265,13 +278,16 @@ impl ActionContext {
                  another name",
             ));
         };
+
         let plan = action.lines.into_iter().find_map(|entry| entry.plan);
         let plan = plan.and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
         let restoration = plan.as_ref().map_or(Restoration::Recreate, Restoration::of);
+
         // Its version shows whether an ACL was restored.
         if restoration == Restoration::SetAcl {
             return Ok((restoration, snapshots));
         }
+
         let filter = Filter {
             kinds: vec!["restore".to_owned()],
             cluster: Some(self.name().to_owned()),
@@ -279,10 +295,12 @@ impl ActionContext {
             ..Filter::default()
         };
         let restores = audit.page(filter, MAX_RESTORES_SCANNED).await?;
+
         let is_same = |znode: AuditIdentity| {
             (znode.czxid, znode.version) == (first.stat.czxid, first.stat.version)
         };
         let mut seen = BTreeSet::new();
+
         // The newest entry of each restore comes first, and has its outcome.
         for entry in restores
             .items
@@ -292,6 +310,7 @@ impl ActionContext {
             if !seen.insert(&entry.audit_id) {
                 continue;
             }
+
             match entry.outcome.as_deref() {
                 Some("refused" | "denied") => {}
                 Some("done") => {
@@ -304,6 +323,7 @@ impl ActionContext {
                 }
             }
         }
+
         Ok((restoration, snapshots))
     }
 }

@@ -141,6 +141,7 @@ pub(super) async fn read_znodes(
             .await
             .map_err(|error| read_failure(path, error))?;
         verify_identity(expected, &stat, expected.version)?;
+
         Ok((
             path.clone(),
             VerifiedZnode {
@@ -205,12 +206,14 @@ impl Transaction {
         let acls = read_acls(session, plan).await?;
         let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
         let verified = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
+
         let snapshot = |path: &ZnodePath, hash: &str| {
             let found = restored
                 .iter()
                 .find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
             found.ok_or_else(missing_identity)
         };
+
         let mut checks = Vec::new();
         let mut body = Vec::new();
         let mut unlock = Vec::new();
@@ -316,6 +319,7 @@ impl Transaction {
                             format!("`{path}` already has this data, so nothing was written");
                         return Err(Failure::refused(RefusalCode::SameData, detail));
                     }
+
                     push(Write::Data(path.clone(), *version, data));
                 }
                 // These are separate requests.
@@ -336,6 +340,7 @@ impl Transaction {
                 }
             }
         }
+
         let mut transaction = Self {
             touched,
             ..Self::default()
@@ -368,6 +373,7 @@ impl Transaction {
                 .await
                 .and_then(|stat| stat.ok_or(Error::NoNode));
             let stat = stat.map_err(|error| read_failure(&znode.path, error))?;
+
             verify_identity(
                 znode,
                 &stat,
@@ -469,6 +475,7 @@ fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure>
     if !acl.iter().any(is_hidden) {
         return Ok(());
     }
+
     let detail = format!(
         "the console cannot read the complete ACL of `{path}`, which the new znode needs; give the console ADMIN permission there. \
          Nothing was done"
@@ -494,11 +501,13 @@ fn dead_letter_origin(
         reason: entry.reason.clone().unwrap_or_default(),
         audit_id: entry.audit_id.clone(),
     };
+
     loop {
         let json = serde_json::to_vec(&origin).unwrap_or_default();
         if json.len() <= MAX_ORIGIN_BYTES {
             return Ok(json);
         }
+
         let length = origin.reason.chars().count();
         if length <= 2 {
             let detail = "the path of the item is too long; nothing was done";
@@ -506,6 +515,7 @@ fn dead_letter_origin(
                 Failure::refused(RefusalCode::DataTooLarge, detail).with_path(&item.expected.path)
             );
         }
+
         origin.reason = origin
             .reason
             .chars()
@@ -525,6 +535,7 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
                 format!("`{path}` was deleted and created again since the plan; nothing was done");
             return Err(Failure::refused(RefusalCode::Changed, detail));
         }
+
         match session.set_data(path, &data, stat.version).await {
             Ok(stat) => return Ok(Write::Check(path.clone(), stat.version)),
             Err(Error::BadVersion) => {}

@@ -23,12 +23,15 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
     else {
         return Ok(None);
     };
+
     let name = format!("audit-{seq}.db");
     let path = store.folder.join(&name);
+
     // A crash may have left an incomplete archive, whose entries are still in the log.
     for suffix in ["", "-wal", "-shm"] {
         std::fs::remove_file(store.folder.join(format!("{name}{suffix}"))).ok();
     }
+
     drop(store::open(&path)?);
     copy(&writer, &path, seq).map_err(store.database_error("archive"))?;
     remove_archived(&mut writer, seq, &hash, &name).map_err(store.database_error("archive"))?;
@@ -49,6 +52,7 @@ fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Resu
         .chain(first_open)
         .min()
         .unwrap_or(i64::MAX);
+
     query_link(
         connection,
         "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1",
@@ -60,6 +64,7 @@ fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> 
     let columns = COLUMNS.join(", ");
     let seq = seq.cast_signed();
     connection.execute("ATTACH DATABASE ? AS archive", [path.to_string_lossy()])?;
+
     let copied = (|| {
         let transaction = connection.unchecked_transaction()?;
         transaction.execute(
@@ -74,9 +79,11 @@ fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> 
             [seq],
         )?;
         transaction.execute("INSERT INTO archive.anchor SELECT * FROM main.anchor", [])?;
+
         transaction.commit()
     })();
     connection.execute("DETACH DATABASE archive", [])?;
+
     copied
 }
 
@@ -96,6 +103,7 @@ fn remove_archived(
         ..new_action(Author::console(), &hex::encode(hash)[..32], KIND)
     };
     insert_entry(&transaction, &entry, None, &previous)?;
+
     let seq = seq.cast_signed();
     transaction.execute(
         "INSERT INTO anchor (seq, hash, file) VALUES (?, ?, ?)",
@@ -156,6 +164,7 @@ mod tests {
                 .append(entry(at + 1, id, AuditPhase::Outcome), &[])
                 .unwrap();
         }
+
         store
     }
 
@@ -166,6 +175,7 @@ mod tests {
         let first = archive(&store, Timestamp(20)).unwrap().unwrap();
         assert_eq!(first, folder.path().join("audit-2.db"));
         assert_eq!(verify(folder.path(), Some(&first), &[]).unwrap().entries, 2);
+
         let second = archive(&store, Timestamp(30)).unwrap().unwrap();
         assert_eq!(verify(folder.path(), Some(&second), &[]).unwrap().seq, 4);
         assert_eq!(
@@ -173,6 +183,7 @@ mod tests {
             None,
             "all old entries are archived"
         );
+
         drop(store);
         let audit = AuditLog::open(folder.path(), &config()).unwrap();
         let page = audit.page(Filter::default(), 10).await.unwrap();
@@ -207,6 +218,7 @@ mod tests {
             .append(entry(12, "b", AuditPhase::Outcome), &[])
             .unwrap();
         assert_eq!(archive(&store, Timestamp(1_000)).unwrap(), None);
+
         store
             .append(entry(2_000, "a", AuditPhase::Outcome), &[])
             .unwrap();
@@ -229,11 +241,13 @@ mod tests {
                 .execute("UPDATE log SET who = 'nobody' WHERE seq = 1", [])
                 .is_err()
         );
+
         let forged = "INSERT INTO anchor SELECT seq, hash, 'x' FROM log WHERE seq = 2";
         writer.execute(forged, []).unwrap();
         writer
             .execute("DELETE FROM log WHERE seq <= 2", [])
             .unwrap();
+
         let error = verify(folder.path(), None, &[]).unwrap_err();
         assert!(
             matches!(error, VerifyError::Corrupt { seq: 3, .. }),

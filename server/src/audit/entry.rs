@@ -66,6 +66,7 @@ pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> Audi
         role,
         address,
     } = author.into();
+
     AuditEntry {
         seq: 0,
         audit_id: audit_id.to_owned(),
@@ -158,6 +159,7 @@ pub(super) fn insert_entry(
     ];
     let hash = entry_hash(previous, values.iter().map(ValueRef::from));
     values.extend([previous.to_vec().into(), hash.to_vec().into()]);
+
     let placeholders = vec!["?"; values.len()].join(", ");
     let sql = format!(
         "INSERT INTO log ({}, prev_hash, hash) VALUES ({placeholders})",
@@ -177,6 +179,7 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     let role: Option<String> = row.get("role")?;
     let address: Option<String> = row.get("address")?;
     let plan: Option<String> = row.get("plan")?;
+
     Ok(AuditEntry {
         seq: row.get::<_, i64>("seq")?.cast_unsigned(),
         audit_id: row.get("audit_id")?,
@@ -264,6 +267,7 @@ pub(super) fn hash_value(hash: &mut Sha256, value: ValueRef<'_>) {
     };
     hash.update([kind]);
     hash.update((bytes.len() as u64).to_be_bytes());
+
     hash.update(bytes);
 }
 
@@ -285,6 +289,7 @@ mod tests {
         for (one, other) in pairs {
             assert_ne!(hash(&one), hash(&other), "{one:?} {other:?}");
         }
+
         assert_ne!(
             entry_hash(&ZERO_HASH, std::iter::empty()),
             entry_hash(&[1; 32], std::iter::empty())

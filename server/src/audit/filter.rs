@@ -33,30 +33,35 @@ impl Filter {
     /// The SQL condition and its parameters.
     pub(super) fn to_sql(&self) -> (String, Vec<Value>) {
         const LAST: &str = "NOT EXISTS (SELECT 1 FROM log AS later WHERE later.audit_id = log.audit_id AND later.seq > log.seq)";
+
         let mut conditions: Vec<String> = Vec::new();
         let mut values: Vec<Value> = Vec::new();
         let mut add = |condition: &str, parameters: Vec<Value>| {
             conditions.push(condition.to_owned());
             values.extend(parameters);
         };
+
         if let Some(after) = self.after {
             add(
                 "seq < ?",
                 vec![i64::try_from(after).unwrap_or(i64::MAX).into()],
             );
         }
+
         if let Some(from) = self.from {
             add("at >= ?", vec![from.0.into()]);
         }
         if let Some(to) = self.to {
             add("at < ?", vec![to.0.into()]);
         }
+
         if let Some(subject) = &self.subject {
             add("subject = ?", vec![subject.clone().into()]);
         }
         if let Some(cluster) = &self.cluster {
             add("cluster = ?", vec![cluster.clone().into()]);
         }
+
         if !self.kinds.is_empty() {
             let placeholders = vec!["?"; self.kinds.len()].join(", ");
             add(
@@ -64,6 +69,7 @@ impl Filter {
                 self.kinds.iter().cloned().map(Value::from).collect(),
             );
         }
+
         if let Some(path) = self.path.as_ref().filter(|path| !path.is_root()) {
             // `0` is the character after `/`.
             let range = [path.to_string(), format!("{path}/"), format!("{path}0")];
@@ -72,14 +78,17 @@ impl Filter {
                 range.map(Value::from).to_vec(),
             );
         }
+
         match self.outcome.as_deref() {
             Some(Self::OPEN_OUTCOME) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
             Some(outcome) => add("outcome = ?", vec![outcome.to_owned().into()]),
             None => {}
         }
+
         if self.newest {
             add(LAST, Vec::new());
         }
+
         let author = ["who", "subject", "address"].as_slice();
         let texts = [
             "who", "subject", "address", "kind", "path", "reason", "ticket", "detail", "audit_id",
@@ -91,12 +100,14 @@ impl Filter {
                     .map(|column| format!(r"{column} LIKE ? ESCAPE '\'"))
                     .collect();
                 let pattern = Value::Text(like_pattern(text));
+
                 add(
                     &format!("({})", any.join(" OR ")),
                     vec![pattern; columns.len()],
                 );
             }
         }
+
         let condition = if conditions.is_empty() {
             "TRUE".to_owned()
         } else {

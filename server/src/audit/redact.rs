@@ -21,6 +21,7 @@ pub(super) fn redact_snapshot(snapshot: ZnodeSnapshot, config: &Audit) -> AuditS
     let masked = is_masked(&path, config);
     let length = data.len();
     data.truncate(if masked { 0 } else { config.data_bytes });
+
     let truncated = data.len() < length;
     acl.iter_mut().for_each(AclEntry::remove_password_hash);
     AuditSnapshot {
@@ -41,17 +42,20 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         .chain(plan.identities.iter().map(|znode| &znode.path))
         .chain(plan.excluded.iter().map(|znode| &znode.path))
         .any(|path| is_masked(path, config));
+
     // A multiple of three, so that the base64 text has no padding.
     let data_bytes = if masked {
         0
     } else {
         config.data_bytes.next_multiple_of(3)
     };
+
     let mask = |text: &mut String| {
         if masked {
             MASKED.clone_into(text);
         }
     };
+
     // The patterns name every field, so that a new one is not forgotten here.
     let Plan {
         action,
@@ -66,6 +70,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         confirm: _,
     } = &mut plan;
     truncate_data(action, data_bytes);
+
     for step in steps {
         match step {
             Step::Create {
@@ -120,6 +125,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
             } => {}
         }
     }
+
     guards
         .iter_mut()
         .chain(warnings)
@@ -128,6 +134,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
     excluded
         .iter_mut()
         .for_each(|znode| mask(&mut znode.detail));
+
     for ExpectedZnode {
         identity,
         path: _,
@@ -142,6 +149,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
             mask(name);
         }
     }
+
     plan
 }
 
@@ -194,6 +202,7 @@ mod tests {
             plan["steps"] =
                 json!([{"op": "create", "prefix": prefix, "data": data, "acl_of": "/open"}]);
             plan["excluded"] = json!([{"path": excluded, "code": "changed", "detail": "a client"}]);
+
             let plan = json!(redact_plan(
                 from_value(plan).unwrap(),
                 &Audit {

@@ -71,6 +71,7 @@ impl Store {
         let path = folder.join(FILE);
         let writer = open(&path)?;
         sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
+
         Ok(Self {
             folder: folder.to_owned(),
             path,
@@ -91,6 +92,7 @@ impl Store {
             self.write_failures.inc();
             return Err(self.database_error("write")(error));
         }
+
         // Keep the lock, so that `audit.head` is written in order.
         let AuditEntry {
             seq,
@@ -99,6 +101,7 @@ impl Store {
             ..
         } = &entry;
         tracing::info!(audit_id, seq, hash, "audit");
+
         let head = self.folder.join(HEAD_FILE);
         if let Err(error) = write_atomic_unsynced(&head, format!("{seq} {hash}\n").as_bytes()) {
             tracing::warn!(error = %error_chain(&error), "cannot update `audit.head`");
@@ -128,6 +131,7 @@ impl Store {
             .acquire_owned()
             .await
             .map_err(|_| AuditError::Stopped)?;
+
         let store = self.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
@@ -157,10 +161,12 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
         operation: "open",
         source,
     };
+
     private_file()
         .append(true)
         .open(path)
         .map_err(|source| FileError::new("open", path, source))?;
+
     // Commits return when they are on disk.
     let (connection, version) =
         open_database(path, "full", SCHEMA_VERSION, SCHEMA).map_err(database_error)?;
@@ -170,6 +176,7 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
             version,
         });
     }
+
     Ok(connection)
 }
 
@@ -181,6 +188,7 @@ fn append(
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let (seq, previous) = last_entry(&transaction)?;
     entry.seq = seq + 1;
+
     let snapshots_hash = match snapshots {
         [] => None,
         snapshots => Some(insert_snapshots(&transaction, entry.seq, snapshots)?),
@@ -238,6 +246,7 @@ fn insert_snapshots(
             stat
         ])?;
     }
+
     snapshots_hash(transaction, seq)
 }
 
@@ -248,6 +257,7 @@ pub(super) fn snapshots_hash(connection: &Connection, seq: u64) -> rusqlite::Res
     let mut rows = statement.query([seq.cast_signed()])?;
     let mut hash = Sha256::new();
     hash.update(b"zooscope images 1\n");
+
     while let Some(row) = rows.next()? {
         for column in 0..5 {
             hash_value(&mut hash, row.get_ref(column).unwrap_or(ValueRef::Null));
@@ -265,11 +275,13 @@ pub(super) fn load_snapshots(
                (SELECT max(image.line) FROM image JOIN log ON log.seq = image.line WHERE log.audit_id = ?)
                ORDER BY place";
     let mut statement = connection.prepare_cached(sql)?;
+
     let snapshots = statement.query_map([audit_id], |row| {
         let invalid = |column: usize, error: Box<dyn std::error::Error + Send + Sync>| {
             rusqlite::Error::FromSqlConversionFailure(column, Type::Text, error)
         };
         let (path, acl, stat): (String, String, String) = (row.get(0)?, row.get(2)?, row.get(3)?);
+
         Ok(ZnodeSnapshot {
             path: ZnodePath::parse(&path).map_err(|error| invalid(0, Box::new(error)))?,
             data: row.get(1)?,

@@ -68,6 +68,7 @@ fn snapshot(path: &str) -> ZnodeSnapshot {
         permissions: 31,
     }];
     let path = ZnodePath::parse(path).unwrap();
+
     ZnodeSnapshot {
         path,
         data: b"0123456789".to_vec(),
@@ -99,6 +100,7 @@ async fn open_action_survives_restart_until_resolved() {
         .await
         .unwrap();
     drop(audit);
+
     let audit = AuditLog::open(folder.path(), &config()).unwrap();
     audit.record_missing_marker("c").await.unwrap();
     let open = audit.open_actions().await.unwrap();
@@ -144,6 +146,7 @@ async fn filters_select_matching_entries() {
             "no such user".to_owned(),
         )
         .await;
+
     let text = |text: &str| Some(text.to_owned());
     let newest = Timestamp(clock::now().0 + 1);
     for (filter, seqs) in [
@@ -289,6 +292,7 @@ async fn filters_select_matching_entries() {
             "{filter:?}"
         );
     }
+
     let page = audit.page(Filter::default(), 3).await.unwrap();
     assert_eq!((page.items.len(), page.next), (3, Some(2)));
     let rest = audit
@@ -311,6 +315,7 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
         audit.save_snapshots("a", vec![snapshot("/l/x")]).await,
         Err(AuditError::NoIntent(_))
     ));
+
     record_release(&audit, "a", "/secret/l/x").await;
     let mut large = snapshot("/l/x");
     large.data = vec![0; ZnodeSnapshot::MAX_DATA_BYTES + 1];
@@ -318,6 +323,7 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
         audit.save_snapshots("a", vec![large]).await,
         Err(AuditError::TooLarge(_))
     ));
+
     let snapshots = vec![snapshot("/l/x"), snapshot("/secret/l/x")];
     audit.save_snapshots("a", snapshots.clone()).await.unwrap();
     assert_eq!(audit.snapshots("a").await.unwrap(), snapshots);
@@ -326,6 +332,7 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
     let [open, masked] = action.snapshots.as_slice() else {
         panic!("{:?}", action.snapshots)
     };
+
     assert_eq!(
         (open.data.0.as_slice(), open.truncated, open.masked),
         (b"01234567".as_slice(), true, false)
@@ -335,6 +342,7 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
         (b"".as_slice(), true, true)
     );
     assert_eq!(open.acl[0].id, "bob:…");
+
     let plan = action.lines[0].plan.as_ref().unwrap();
     assert!(!plan.to_string().contains("long name"), "{plan}");
     assert_eq!(plan["identities"][0]["path"], "/secret/l/x");
@@ -359,9 +367,11 @@ async fn verify_reports_first_tampered_entry() {
             .await
             .unwrap();
     }
+
     drop(audit);
     let verified = verify(folder.path(), None, &[]).unwrap();
     assert_eq!((verified.entries, verified.seq), (6, 6));
+
     let known: ExpectedEntry = format!("6:{}", verified.hash).parse().unwrap();
     verify(folder.path(), None, std::slice::from_ref(&known)).unwrap();
 
@@ -371,6 +381,7 @@ async fn verify_reports_first_tampered_entry() {
         for name in [store::FILE, store::HEAD_FILE] {
             std::fs::copy(folder.path().join(name), copy.path().join(name)).unwrap();
         }
+
         let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
         connection
             .execute_batch(&format!("{unlocked}{sql}"))
@@ -381,6 +392,7 @@ async fn verify_reports_first_tampered_entry() {
         }
         verify(copy.path(), None, known)
     };
+
     for (sql, at) in [
         ("UPDATE log SET reason = 'none' WHERE seq = 3", 3),
         ("UPDATE log SET address = NULL WHERE seq = 1", 1),
@@ -410,6 +422,7 @@ async fn verify_reports_first_tampered_entry() {
             "{sql}: {error}"
         );
     }
+
     // If `audit.head` is gone too, only a hash that was stored elsewhere shows that the end is missing.
     let cut = "DELETE FROM log WHERE seq > 4; DELETE FROM image WHERE line > 4";
     assert_eq!(tampered(cut, false, &[]).unwrap().seq, 4);
@@ -417,11 +430,13 @@ async fn verify_reports_first_tampered_entry() {
         tampered(cut, false, std::slice::from_ref(&known)),
         Err(VerifyError::Corrupt { seq: 5, .. })
     ));
+
     let none = tempfile::tempdir().unwrap();
     assert!(matches!(
         verify(none.path(), None, &[]),
         Err(VerifyError::NotFound(_))
     ));
+
     for wrong in [
         "",
         "6",
@@ -444,6 +459,7 @@ async fn entry_hash_covers_every_column() {
         .unwrap();
     record_refusal(&audit, &release("a", "/l/x"), "gone").await;
     drop(audit);
+
     for column in entry::COLUMNS {
         for seq in 1..=3 {
             let copy = tempfile::tempdir().unwrap();
@@ -452,6 +468,7 @@ async fn entry_hash_covers_every_column() {
                 copy.path().join(store::FILE),
             )
             .unwrap();
+
             let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
             // Another value of the same type, even if the column was NULL.
             let other = match column {
@@ -465,6 +482,7 @@ async fn entry_hash_covers_every_column() {
             );
             connection.execute_batch(&sql).unwrap();
             drop(connection);
+
             let error = verify(copy.path(), None, &[]).expect_err(&sql).to_string();
             let found = error.contains("it was changed after it was written") || column == "seq";
             assert!(
@@ -481,11 +499,13 @@ const SQLITE_PAGE_BYTES: usize = 4096;
 async fn verify_finds_every_flipped_byte() {
     let (folder, audit) = new_log();
     record_release(&audit, "an-entry-to-find", "/l/x").await;
+
     // Closing the last connection moves the write-ahead log into the database.
     drop(audit);
     let path = folder.path().join(store::FILE);
     let bytes = std::fs::read(&path).unwrap();
     let needle = b"an-entry-to-find";
+
     // In the table and in the index, each to the end of the page.
     let offsets = bytes
         .windows(needle.len())
@@ -493,6 +513,7 @@ async fn verify_finds_every_flipped_byte() {
         .filter(|(_, window)| window == needle);
     let offsets: Vec<usize> = offsets.map(|(at, _)| at).collect();
     assert_eq!(offsets.len(), 2, "{offsets:?}");
+
     let in_page = |at: usize| (at - 4..(at / SQLITE_PAGE_BYTES + 1) * SQLITE_PAGE_BYTES).step_by(5);
     for at in offsets.into_iter().flat_map(in_page) {
         let mut flipped = bytes.clone();
@@ -512,10 +533,12 @@ async fn denials_above_the_limit_are_counted() {
     for _ in 0..100 {
         deny().await;
     }
+
     assert_eq!(
         matching_entries(&audit, Filter::default()).await.len(),
         DenialLimit::PER_MINUTE as usize
     );
+
     audit.denial_limit.lock().window_start.0 -= 60_000;
     deny().await;
     let newest = audit

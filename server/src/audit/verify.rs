@@ -72,9 +72,11 @@ pub fn verify(
         let head = std::fs::read_to_string(data_dir.join(store::HEAD_FILE)).unwrap_or_default();
         expected.extend(ExpectedEntry::parse(&head, ' '));
     }
+
     if !path.is_file() {
         return Err(VerifyError::NotFound(path));
     }
+
     let mut last = LastEntry {
         count: 0,
         seq: 0,
@@ -130,6 +132,7 @@ fn check(
             return defect("no entry confirms that the entries before it were archived");
         }
     }
+
     let expected: Vec<_> = expected
         .iter()
         .filter(|expected| expected.seq > last.seq)
@@ -140,11 +143,13 @@ fn check(
     );
     let mut statement = connection.prepare(&sql)?;
     let mut rows = statement.query([])?;
+
     while let Some(row) = rows.next()? {
         let seq = row.get::<_, i64>(0)?.cast_unsigned();
         if seq != last.seq + 1 {
             return defect(format!("it is missing; the next entry is {seq}"));
         }
+
         let values = (0..COLUMNS.len())
             .map(|column| row.get_ref(column))
             .collect::<Result<Vec<_>, _>>()?;
@@ -161,28 +166,33 @@ fn check(
         {
             return defect("the znodes that were saved with it were changed");
         }
+
         if expected
             .iter()
             .any(|expected| expected.seq == seq && expected.hash != hash)
         {
             return defect("it does not have the expected hash");
         }
+
         *last = LastEntry {
             count: last.count + 1,
             seq,
             hash,
         };
     }
+
     if let Some(missing) = expected.iter().find(|expected| expected.seq > last.seq) {
         return defect(format!(
             "it is missing; the log once had {} entries",
             missing.seq
         ));
     }
+
     let orphans = "SELECT EXISTS (SELECT 1 FROM image WHERE line NOT IN (SELECT seq FROM log WHERE images IS NOT NULL))";
     if connection.query_row(orphans, [], |row| row.get(0))? {
         return defect("there are saved znodes that belong to no entry");
     }
+
     match connection
         .query_row("PRAGMA integrity_check(1)", [], |row| {
             row.get::<_, String>(0)

@@ -74,6 +74,7 @@ impl Cookies {
             }
             id
         });
+
         Self {
             secure,
             base_path,
@@ -118,6 +119,7 @@ impl Cookies {
             &self.base_path
         };
         let secure = if self.secure { "; Secure" } else { "" };
+
         let max_age = max_age
             .map(|seconds| format!("; Max-Age={seconds}"))
             .unwrap_or_default();
@@ -185,9 +187,11 @@ impl Authenticator {
         if before.without_roles() != auth.without_roles() {
             return Err("`auth` except its users, tokens and roles");
         }
+
         if let (Some(provider), Some(oidc)) = (&self.provider, &auth.oidc) {
             provider.set_roles(oidc.roles.clone());
         }
+
         self.throttle.add_accounts(auth.users.keys());
         let oidc_roles = |auth: &Auth| auth.oidc.as_ref().map(|oidc| oidc.roles.clone());
         let proxy_roles = |auth: &Auth| auth.proxy.as_ref().map(|proxy| proxy.roles.clone());
@@ -200,6 +204,7 @@ impl Authenticator {
                 config.external_roles_changed_at = config.loaded_at;
             }
         }
+
         let has_changed = |principal: &Principal| match principal.mode {
             AuthMode::Static => {
                 auth.users.get(&principal.name) != before.users.get(&principal.name)
@@ -222,6 +227,7 @@ impl Authenticator {
                     .await
                     .ok();
             }
+
             if self.sessions.has_unsaved() {
                 let this = self.clone();
                 let save = move || {
@@ -232,6 +238,7 @@ impl Authenticator {
                     tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
                 }
             }
+
             if is_stopped {
                 return;
             }
@@ -254,6 +261,7 @@ impl Authenticator {
         let id = self
             .sessions
             .start(principal, agent, user.and_then(|user| user.idle));
+
         // Compare after the session exists: a later reload ends it.
         let loaded_at = self.config.read().loaded_at;
         if loaded_at <= role_checked_at {
@@ -293,6 +301,7 @@ impl Authenticator {
             .iter()
             .filter_map(|line| line.to_str().ok());
         let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
+
         for hop in hops.into_iter().rev() {
             match hop.trim().parse::<IpAddr>() {
                 Ok(hop) if self.is_trusted_proxy(address) => address = hop.to_canonical(),
@@ -317,6 +326,7 @@ impl Authenticator {
             }
             return self.authenticate_token(headers, address).map(Some);
         }
+
         let role_checked_at = Instant::now();
         let auth = self.auth();
         Ok(match self.mode {
@@ -351,12 +361,14 @@ impl Authenticator {
         let token = key
             .and_then(|key| auth.tokens.get(&key))
             .filter(|token| token.expires > clock::now());
+
         let token = token.ok_or_else(|| {
             Refusal::new(
                 RefusalCode::NotSignedIn,
                 "the token is unknown or has expired",
             )
         })?;
+
         let subject = format!("token:{}", token.name);
         let principal = Principal::new(AuthMode::Token, subject, &token.name, token.role, address);
         Ok(Principal {
@@ -413,6 +425,7 @@ impl Authenticator {
             let detail = format!("password login is disabled; `auth.mode` is {}", self.mode);
             return Err(Refusal::new(RefusalCode::BadRequest, detail));
         };
+
         // The answer must not reveal whether the user exists.
         let wrong = || Refusal::new(RefusalCode::BadLogin, "wrong name or password");
         if name.is_empty()
@@ -422,6 +435,7 @@ impl Authenticator {
         {
             return Err(wrong());
         }
+
         self.throttle.check(name, address).map_err(|wait| {
             let detail = format!(
                 "too many wrong passwords; try again in {} s",
@@ -429,11 +443,14 @@ impl Authenticator {
             );
             Refusal::new(RefusalCode::TooMany, detail)
         })?;
+
         let role_checked_at = Instant::now();
         let auth = self.auth();
         let user = auth.users.get(name);
+
         // Count the failure first, so that parallel attempts count, too.
         self.throttle.record_failure(name, address);
+
         let is_correct = verifier
             .verify(user.map(|user| &user.password), password)
             .await
@@ -444,6 +461,7 @@ impl Authenticator {
                     "too many users sign in at once; try again in a moment",
                 )
             })?;
+
         let user = user.filter(|_| is_correct).ok_or_else(wrong)?;
         self.throttle.record_success(name, address);
         Ok(Principal {
@@ -467,6 +485,7 @@ fn settings_hash(auth: &Auth, principal: &Principal) -> String {
         .users
         .get(&principal.name)
         .map(|user| (user.password.as_str(), user.role, user.approver, user.idle));
+
     let provider = auth.oidc.as_ref().map(|oidc| {
         (
             &oidc.issuer,
@@ -491,6 +510,7 @@ pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut values = pairs
         .filter(|(key, _)| *key == name)
         .map(|(_, value)| value);
+
     match (values.next(), values.next()) {
         (Some(value), None) if !value.is_empty() && value.len() <= 128 => Some(value),
         _ => None,

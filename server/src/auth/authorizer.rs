@@ -171,6 +171,7 @@ impl Authorizer {
                 permission.check_role(role).map_err(forbidden)?;
                 continue;
             }
+
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
                     // Without the role, the answer must be the same for hidden and for missing paths.
@@ -179,12 +180,14 @@ impl Authorizer {
                         "the role {role} cannot see all paths that this affects"
                     )));
                 }
+
                 requirements.merge(
                     &policy
                         .check(role, permission, cluster, path)
                         .map_err(forbidden)?,
                 );
             }
+
             if permission.writes() {
                 requirements.rates.insert(self.action_rate.clone());
                 if self.production_clusters.contains(cluster) {
@@ -193,6 +196,7 @@ impl Authorizer {
                 }
             }
         }
+
         Ok(requirements)
     }
 
@@ -242,6 +246,7 @@ impl Authorizer {
         else {
             return Ok(());
         };
+
         let policy = self.policy();
         let role = principal.role;
         let denied = paths.find_map(|path| {
@@ -250,9 +255,11 @@ impl Authorizer {
                 permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
             Some((denied.name(), path))
         });
+
         let Some((name, path)) = denied else {
             return Ok(());
         };
+
         let detail = format!(
             "{} A `[[policy]]` for `{path}` can allow `{name}` by its name",
             warning.sentence
@@ -275,6 +282,7 @@ impl Authorizer {
         let Some(directory) = exposed else {
             return Ok(());
         };
+
         let detail = format!(
             "data of this queue is hidden from some roles, and would be visible to them in `{directory}`; add a `[[policy]]` or `[[mask]]` \
              for `{directory}/**` to the configuration first"
@@ -317,6 +325,7 @@ impl Authorizer {
                 "this action needs a `reason`",
             ));
         }
+
         for pattern in &requirements.tickets {
             if !justification
                 .ticket
@@ -326,6 +335,7 @@ impl Authorizer {
                 return Err(Refusal::new(RefusalCode::NoTicket, detail));
             }
         }
+
         if requirements.typed_confirmation && !justification.confirmed {
             let detail = "type the confirmation to execute this action; nothing was done";
             return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
@@ -339,10 +349,12 @@ impl Authorizer {
             );
             return Err(Refusal::new(RefusalCode::StepUp, detail));
         }
+
         if requirements.approvals > 0 && !justification.approved {
             let detail = "this action needs the approval of another person";
             return Err(Refusal::new(RefusalCode::NeedsApproval, detail));
         }
+
         self.rate_limiter
             .count_action(&principal.subject, &requirements.rates)?;
         Ok(Permit {
@@ -369,6 +381,7 @@ impl Authorizer {
             let detail = "different rules apply to the item's current path; plan the action again";
             return Err(forbidden(detail.to_owned()));
         }
+
         Ok(Permit {
             cluster: cluster.clone(),
             paths,
@@ -387,6 +400,7 @@ impl Authorizer {
         let Some(frozen) = self.freeze.frozen() else {
             return Ok(());
         };
+
         let detail = format!(
             "{} froze all actions at {} ({}); an administrator can unfreeze them",
             frozen.by, frozen.at, frozen.reason
@@ -419,12 +433,14 @@ impl RateLimiter {
             let Some(times) = actions.get_mut(&key(limit)) else {
                 continue;
             };
+
             while times
                 .front()
                 .is_some_and(|first| now.duration_since(*first) >= limit.period)
             {
                 times.pop_front();
             }
+
             if let Some(first) = times
                 .front()
                 .filter(|_| times.len() >= limit.max_actions as usize)
@@ -439,10 +455,12 @@ impl RateLimiter {
                 return Err(Refusal::new(RefusalCode::TooMany, detail));
             }
         }
+
         if actions.len() >= Self::MAX_ENTRIES {
             let is_recent = |last: &Instant| now.duration_since(*last) < Self::MAX_AGE;
             actions.retain(|_, times| times.back().is_some_and(is_recent));
         }
+
         if actions.len() >= Self::MAX_ENTRIES
             && let Some((oldest, _)) = actions
                 .iter()
@@ -451,6 +469,7 @@ impl RateLimiter {
             let oldest = oldest.clone();
             actions.remove(&oldest);
         }
+
         for limit in limits {
             actions.entry(key(limit)).or_default().push_back(now);
         }
@@ -472,6 +491,7 @@ mod tests {
             period: Duration::from_secs(60),
             rule: "limits".into(),
         };
+
         let freeze = FreezeSwitch::open(folder.path()).unwrap();
         let policy = crate::config::policy::tests::policy(toml);
         let production = BTreeSet::from(["prod".to_owned()]);
@@ -514,6 +534,7 @@ mod tests {
     #[test]
     fn permissions_by_role_and_policy() {
         type IsAllowed = fn(Role, Permission) -> bool;
+
         let policies: [(&str, IsAllowed); 6] = [
             ("", |role, permission| role >= permission.min_role()),
             (
@@ -549,6 +570,7 @@ mod tests {
                 |role, permission| role >= permission.min_role(),
             ),
         ];
+
         let mut cases = 0;
         for (toml, is_allowed) in policies {
             for permission in Permission::all() {
@@ -569,6 +591,7 @@ mod tests {
                 }
             }
         }
+
         assert_eq!(cases, 6 * Permission::all().count() * 3 * 2);
     }
 
@@ -598,10 +621,12 @@ mod tests {
                 permission.name()
             );
         }
+
         assert_eq!(
             code(&authorizer, Operator, Permission::Release, &["/open/x"]),
             None
         );
+
         assert_eq!(
             code(&authorizer, Admin, Permission::Release, &["/hidden/x"]),
             None
@@ -618,6 +643,7 @@ mod tests {
         let (_folder, authorizer) = authorizer(toml, false);
         let ann = principal("ann", Admin);
         let permissions = [Permission::Release].into();
+
         for (path, justification, expected) in [
             ("/t/x", JUSTIFIED, Some(RefusalCode::NoTicket)),
             (
@@ -674,6 +700,7 @@ mod tests {
                 "{path} {justification:?}"
             );
         }
+
         let stale = Principal {
             authenticated_at: None,
             ..ann
@@ -695,6 +722,7 @@ mod tests {
             )
             .unwrap();
         assert!(requirements.reason && requirements.typed_confirmation);
+
         let requirements = authorizer
             .check(
                 &principal("ann", Admin),
@@ -711,6 +739,7 @@ mod tests {
         let (_folder, read_only) = authorizer("", true);
         let (_other, frozen) = authorizer("", false);
         frozen.freeze.set(Some("ann".into()), "incident").unwrap();
+
         for permission in Permission::all().filter(|permission| permission.writes()) {
             assert_eq!(
                 code(&read_only, Admin, permission, &["/a"]),
@@ -721,6 +750,7 @@ mod tests {
                 Some(RefusalCode::Frozen)
             );
         }
+
         assert_eq!(
             code(&frozen, Operator, Permission::Unfreeze, &[]),
             Some(RefusalCode::Forbidden)
@@ -739,6 +769,7 @@ mod tests {
                 None
             );
         }
+
         assert_eq!(
             code(&authorizer, Operator, Permission::Release, &["/a"]),
             Some(RefusalCode::TooMany)

@@ -37,6 +37,7 @@ impl FreezeSwitch {
         let path = folder.join(Self::FILE);
         std::fs::create_dir_all(folder)
             .map_err(|source| FileError::new("create", folder, source))?;
+
         let frozen = match std::fs::read(&path) {
             Ok(text) => Some(
                 serde_json::from_slice(&text).unwrap_or_else(|_| FreezeRecord {
@@ -49,6 +50,7 @@ impl FreezeSwitch {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(source) => return Err(FileError::new("read", &path, source)),
         };
+
         Ok(Self {
             path,
             frozen: Mutex::new(frozen),
@@ -75,6 +77,7 @@ impl FreezeSwitch {
                 reason: reason.to_owned(),
                 unsaved: false,
             };
+
             // A record of texts and a time is always valid JSON.
             let text = serde_json::to_vec(&record).unwrap_or_default();
             if let Err(error) = write_atomic(&self.path, &text) {
@@ -83,6 +86,7 @@ impl FreezeSwitch {
                 tracing::error!(error = %error_chain(&error), "actions are frozen, but a restart may lift the freeze");
                 record.unsaved = true;
             }
+
             Some(record)
         } else {
             match std::fs::remove_file(&self.path) {
@@ -93,6 +97,7 @@ impl FreezeSwitch {
             }
         };
         self.change_count.fetch_add(1, Ordering::Relaxed);
+
         Ok(())
     }
 }
@@ -106,6 +111,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let freeze = FreezeSwitch::open(folder.path()).unwrap();
         assert_eq!(freeze.frozen(), None);
+
         let changes = freeze.change_count();
         freeze.set(Some("ann".into()), "incident").unwrap();
         assert!(freeze.change_count() > changes);
@@ -117,6 +123,7 @@ mod tests {
                 .by,
             "ann"
         );
+
         freeze.set(None, "").unwrap();
         assert_eq!(FreezeSwitch::open(folder.path()).unwrap().frozen(), None);
         std::fs::write(folder.path().join(FreezeSwitch::FILE), "{").unwrap();

@@ -182,11 +182,13 @@ impl Provider {
             )
             .set_pkce_challenge(challenge)
             .add_scopes(self.config.scopes.iter().cloned().map(Scope::new));
+
         if step_up_subject.is_some() {
             request = request
                 .add_prompt(CoreAuthPrompt::Login)
                 .set_max_age(Duration::ZERO);
         }
+
         let (url, state, nonce) = request.url();
         let cookie = random_id();
         let login = PendingLogin {
@@ -198,8 +200,10 @@ impl Provider {
             address,
             started_at: Instant::now(),
         };
+
         let mut pending = self.pending_logins.lock();
         pending.retain(|_, login| login.started_at.elapsed() < Self::LOGIN_LIFETIME);
+
         // A client with too many logins loses its own oldest one, not those of others.
         let own = pending.iter().filter(|(_, login)| login.address == address);
         if own.clone().count() >= Self::MAX_PENDING_LOGINS_PER_ADDRESS {
@@ -208,9 +212,11 @@ impl Provider {
                 .map(|(state, _)| *state);
             oldest.and_then(|state| pending.remove(&state));
         }
+
         if pending.len() >= Self::MAX_PENDING_LOGINS {
             return Err(Error::Busy);
         }
+
         pending.insert(sha256(state.secret().as_bytes()), login);
         Ok(LoginRedirect {
             url: url.to_string(),
@@ -233,6 +239,7 @@ impl Provider {
         let login = login
             .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
             .ok_or(Error::Mismatch("unknown state"))?;
+
         // Otherwise an attacker could sign a victim's browser in to the attacker's account.
         if cookie.map(|cookie| sha256(cookie.as_bytes())) != Some(login.cookie_hash) {
             return Err(Error::Mismatch("another browser started the login"));
@@ -247,6 +254,7 @@ impl Provider {
         if let Some(error) = callback.error {
             return Err(Error::Refused(error.chars().take(100).collect()));
         }
+
         let code = callback.code.ok_or(Error::Mismatch("no code"))?;
         let client = self.client(Self::METADATA_MAX_AGE).await?;
         let http = self.http.clone();
@@ -269,6 +277,7 @@ impl Provider {
         {
             return Err(Error::Mismatch("another user authenticated"));
         }
+
         Ok((principal, login.return_to))
     }
 
@@ -284,11 +293,13 @@ impl Provider {
                 .claims(&verifier, nonce)
                 .map_err(|error| Error::Token(error_chain(&error)))
         };
+
         let known = self.client(Self::METADATA_MAX_AGE).await?;
         let result = verify(&known);
         if result.is_ok() {
             return result;
         }
+
         let newest = self.client(Self::METADATA_MIN_AGE).await?;
         if Arc::ptr_eq(&newest, &known) {
             result
@@ -311,12 +322,14 @@ impl Provider {
         {
             return Err(Error::Token("not valid yet".to_owned()));
         }
+
         let age = claims.auth_time().map(|time| now - time.timestamp());
         if is_step_up && age.is_none_or(|age| age.abs() > Self::MAX_CLOCK_SKEW_SECONDS) {
             return Err(Error::Token(
                 "the user didn't authenticate again".to_owned(),
             ));
         }
+
         // The provider may have authenticated the user long ago.
         let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
         let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
@@ -333,17 +346,20 @@ impl Provider {
             Some(Value::String(group)) => BTreeSet::from([group.clone()]),
             _ => BTreeSet::new(),
         };
+
         let subject = self.subject(claims.subject())?;
         let role_checked_at = Instant::now();
         let roles = self.roles.read();
         let (role, approver) = roles
             .highest_role(claims.subject(), &groups)
             .ok_or_else(|| Error::NoRole(subject.clone()))?;
+
         let is_printable =
             |name: &&str| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
         let name = claims.preferred_username().map(|name| name.as_str());
         let name = name.filter(is_printable).unwrap_or(claims.subject());
         let principal = Principal::new(AuthMode::Oidc, subject, name, role, address);
+
         Ok(Principal {
             approver,
             authenticated_at,
@@ -369,6 +385,7 @@ impl Provider {
         {
             return Ok(client.clone());
         }
+
         let Oidc {
             issuer,
             client_id,
@@ -383,6 +400,7 @@ impl Provider {
         let metadata = CoreProviderMetadata::discover_async(issuer, &http)
             .await
             .map_err(provider_error)?;
+
         let secret = client_secret.map(|secret| ClientSecret::new(secret.expose().to_owned()));
         let client = Client::from_provider_metadata(metadata, ClientId::new(client_id), secret);
         let client = Arc::new(client.set_redirect_uri(redirect_url));
@@ -408,6 +426,7 @@ async fn send_request(
         }
         body.extend_from_slice(&chunk);
     }
+
     Ok(axum::http::Response::from(response).map(|_| body))
 }
 
@@ -435,6 +454,7 @@ mod tests {
                 .unwrap(),
         )
         .unwrap();
+
         let address = crate::auth::tests::LOCALHOST;
         for (age, is_known) in [(Duration::ZERO, true), (Provider::LOGIN_LIFETIME, false)] {
             let login = PendingLogin {
@@ -450,12 +470,14 @@ mod tests {
                 .pending_logins
                 .lock()
                 .insert(sha256(b"state"), login);
+
             let callback = Callback {
                 code: Some("code".into()),
                 state: Some("state".into()),
                 iss: None,
                 error: None,
             };
+
             match provider
                 .finish_login(callback, Some("browser"), address)
                 .await

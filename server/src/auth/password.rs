@@ -47,6 +47,7 @@ impl Phc {
         if hash.salt.is_none() || hash.hash.is_none_or(|hash| hash.len() < 32) {
             return Err(format!("`password` is an incomplete hash; {advice}"));
         }
+
         let params = Params::try_from(&hash)
             .map_err(|_| format!("`password` has invalid parameters; {advice}"))?;
         if hash.version != Some(19)
@@ -63,6 +64,7 @@ impl Phc {
                 "`password` is too expensive to verify (maximum: m={MAX_MEMORY_KIB},t={MAX_PASSES}); {advice}"
             ));
         }
+
         Ok(Self {
             text: text.to_owned(),
             memory: params.m_cost(),
@@ -104,10 +106,12 @@ impl Phc {
         let Ok(params) = Params::try_from(&hash) else {
             return false;
         };
+
         let blocks = params.block_count();
         if memory.len() < blocks {
             memory.resize(blocks, Block::default());
         }
+
         let argon = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
         let mut computed = vec![0; expected.len()];
         let result = argon.hash_password_into_with_memory(
@@ -145,6 +149,7 @@ impl Verifier {
         });
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let dummy_hash = Phc::hash_with(&crate::secret::random_id(), memory, passes)?;
+
         Ok(Self {
             running: Arc::new(Semaphore::new(cores)),
             idle_buffers: Arc::default(),
@@ -167,9 +172,11 @@ impl Verifier {
             .await
             .map_err(|_| Busy)?;
         drop(waiting);
+
         let user_exists = phc.is_some();
         let phc = phc.unwrap_or(&self.dummy_hash).clone();
         let idle = self.idle_buffers.clone();
+
         let verified = tokio::task::spawn_blocking(move || {
             // The task owns the permit, because it continues if the request is dropped.
             let _permit = permit;
@@ -240,6 +247,7 @@ mod tests {
                 .verify(phc, Zeroizing::new(password.to_owned()))
                 .await
         };
+
         assert_eq!(verify(Some(&phc), "correct horse").await, Ok(true));
         assert_eq!(verify(Some(&phc), "wrong").await, Ok(false));
         assert_eq!(verify(None, "correct horse").await, Ok(false));
@@ -257,16 +265,19 @@ mod tests {
             .acquire_many_owned(all)
             .await
             .unwrap();
+
         let verify =
             || Box::pin(verifier.verify(Some(&phc), Zeroizing::new("correct horse".to_owned())));
         let mut waiting: Vec<_> = (0..Verifier::MAX_WAITING).map(|_| verify()).collect();
         for verification in &mut waiting {
             assert!(futures::poll!(verification).is_pending());
         }
+
         assert_eq!(futures::poll!(verify()), std::task::Poll::Ready(Err(Busy)));
         // A dropped request makes room for another.
         waiting.pop();
         assert!(futures::poll!(verify()).is_pending());
+
         drop((waiting, permits));
         assert_eq!(verify().await, Ok(true));
         assert_eq!(verifier.waiting.available_permits(), Verifier::MAX_WAITING);

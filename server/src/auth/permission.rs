@@ -268,6 +268,7 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
             ancestor = container.parent();
         }
     }
+
     let parents: Vec<_> = paths
         .iter()
         .filter(|path| !containers.contains(path))
@@ -302,6 +303,7 @@ mod tests {
             assert_eq!(DEFINITIONS[permission as usize].0, permission);
             assert_eq!(Permission::from_name(permission.name()), Some(permission));
         }
+
         assert!(
             Permission::all()
                 .filter(|each| each.writes())
@@ -316,11 +318,13 @@ mod tests {
             Permission::for_action(&release),
             BTreeSet::from([Permission::Release])
         );
+
         let evict = Action::Evict(SessionTarget {
             session: SessionId(1),
         });
         let both = BTreeSet::from([Permission::Evict, Permission::Release]);
         assert_eq!(Permission::for_action(&evict), both);
+
         let batch = |actions| Action::Batch(Batch { actions });
         let delete = Action::Delete(target("/a/c"));
         let expected = BTreeSet::from([Permission::Delete, Permission::Release]);
@@ -328,6 +332,7 @@ mod tests {
             Permission::for_action(&batch(vec![release, delete])),
             expected
         );
+
         assert_eq!(
             Permission::for_action(&batch(Vec::new())),
             BTreeSet::from([Permission::Other])
@@ -341,6 +346,7 @@ mod tests {
             to: Some(path("/letters/q")),
         };
         let expected = ["/q/item", "/q", "/letters/q", "/letters"].map(path);
+
         assert_eq!(
             named_paths(&Action::DeadLetter(letter)),
             BTreeSet::from(expected)

@@ -131,6 +131,7 @@ impl Policy {
                 .check_role(role)
                 .map(|()| Requirements::default());
         }
+
         match self.most_specific(cluster, path, |rule| rule.allow.is_some()) {
             None => permission.check_role(role)?,
             Some(rule) if rule.allows(role, permission) => {}
@@ -142,6 +143,7 @@ impl Policy {
                 ));
             }
         }
+
         let applies = |rule: &Rule| rule.require.is_some() && rule.applies_to.contains(&permission);
         Ok(self
             .most_specific(cluster, path, applies)
@@ -214,10 +216,12 @@ impl Policy {
                 .filter(move |rule| matches_cluster(&rule.cluster))
                 .map(|rule| rule.path.clone())
         };
+
         let masks = self
             .masks
             .iter()
             .filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
+
         Visibility {
             hidden: denied(Permission::View).collect(),
             masked: masks
@@ -285,7 +289,9 @@ mod tests {
              [[policy]]\npath = '/q/**'\ndeny = { operator = ['delete', 'requeue'], viewer = ['view'] }\n\
              [[policy]]\ncluster = 'other'\npath = '/only/**'\ndeny = { admin = ['*'] }",
         );
+
         use Role::{Admin, Operator, Viewer};
+
         for (role, permission, path, allowed) in [
             (Operator, Permission::Release, "/locks/a", true),
             (Viewer, Permission::Release, "/locks/a", false),
@@ -320,6 +326,7 @@ mod tests {
              [[policy]]\ncluster = 'c'\npath = '/a/**'\nallow = { admin = ['requeue'] }",
         );
         let path = ZnodePath::parse("/a/b").unwrap();
+
         let min_role = |cluster: &str| {
             let allowed = |role: &Role| {
                 policy
@@ -328,11 +335,13 @@ mod tests {
             };
             Role::ALL.into_iter().filter(allowed).min()
         };
+
         assert_eq!(
             min_role("c"),
             None,
             "the last rule, which names the cluster"
         );
+
         assert_eq!(
             min_role("d"),
             Some(Role::Operator),
@@ -346,6 +355,7 @@ mod tests {
             "[[policy]]\npath = '/a/**'\nrequire = { ticket = 'INC-*' }\n\
              [[policy]]\npath = '/a/b/**'\nactions = ['delete']\nrequire = { reason = true }",
         );
+
         let requirements = |permission, path: &str| {
             policy
                 .check(
@@ -356,6 +366,7 @@ mod tests {
                 )
                 .unwrap()
         };
+
         assert!(
             requirements(Permission::Release, "/a/b/c")
                 .tickets
@@ -372,6 +383,7 @@ mod tests {
             requirements(Permission::Release, "/b"),
             Requirements::default()
         );
+
         assert_eq!(
             requirements(Permission::View, "/a/b"),
             Requirements::default()

@@ -27,17 +27,20 @@ pub(super) fn authenticate(
     if !contains_address(&config.from, peer) {
         return refused("this console can only be reached through its proxy");
     }
+
     // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
     let has_lookalike = |name: &String| {
         headers
             .keys()
             .any(|other| other != name.as_str() && other.as_str().replace('_', "-") == *name)
     };
+
     if names.into_iter().flatten().any(has_lookalike) {
         return refused(
             "the request has a header that resembles the proxy's; make the proxy remove it",
         );
     }
+
     let read = |name: &String| single_header(headers, name).map(str::trim);
     if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(secret)) {
         return refused("the request lacks the proxy's secret");
@@ -48,6 +51,7 @@ pub(super) fn authenticate(
     if user.len() > MAX_USER_BYTES || user.contains(',') || user.chars().any(char::is_control) {
         return refused("the proxy sent an invalid user name");
     }
+
     let groups: BTreeSet<String> = match &config.groups_header {
         Some(name) if headers.contains_key(name.as_str()) => {
             let Some(line) = read(name) else {
@@ -64,6 +68,7 @@ pub(super) fn authenticate(
         let detail = "you have no role here; see `auth.proxy.roles` in the configuration";
         return Err(Refusal::new(RefusalCode::Forbidden, detail));
     };
+
     let principal = Principal::new(
         AuthMode::Proxy,
         format!("proxy:{user}"),
@@ -71,6 +76,7 @@ pub(super) fn authenticate(
         role,
         address,
     );
+
     Ok(Principal {
         approver,
         ..principal
@@ -153,6 +159,7 @@ pub(super) mod tests {
             (proxy, &[secret, ("x-remote-user", "ann"), zk], None),
             (proxy, &[("user-agent", "GoogleHC/1.0"), ann, zk], None),
         ];
+
         for (peer, pairs, role) in cases {
             let peer: IpAddr = peer.parse().unwrap();
             let found = authenticate(&config, &headers(pairs), peer, peer)

@@ -74,6 +74,7 @@ impl SavedSession {
             authenticated_at,
             ..
         } = session.principal.clone();
+
         Self {
             key,
             settings,
@@ -98,6 +99,7 @@ impl SavedSession {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
             Instant::now().checked_sub(Duration::from_millis(age))
         };
+
         let Self {
             key,
             name: public_id,
@@ -112,6 +114,7 @@ impl SavedSession {
             session: Some(key),
             ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
         };
+
         let started_at = instant(self.started_at)?;
         let last_used_at = instant(self.last_used_at)?;
         let session = UserSession {
@@ -146,12 +149,14 @@ impl Sessions {
             .and_then(|json| serde_json::from_slice(&json).ok());
         let saved: Vec<SavedSession> = saved.unwrap_or_default();
         let unsaved = AtomicBool::new(!saved.is_empty());
+
         let sessions = Mutex::new(
             saved
                 .into_iter()
                 .filter_map(|saved| saved.restore(&settings))
                 .collect(),
         );
+
         Self {
             idle,
             absolute,
@@ -183,6 +188,7 @@ impl Sessions {
             .lock()
             .extract_if(|key, session| matches(key, session))
             .count();
+
         // An ended session must not return after a crash. Deleting the file also works on a full disk.
         if ended > 0 {
             let file = self.file.lock();
@@ -194,8 +200,10 @@ impl Sessions {
             {
                 tracing::error!(%error, "cannot delete sessions.json; a restart may revive an ended session");
             }
+
             self.unsaved.store(true, Ordering::Relaxed);
         }
+
         ended
     }
 
@@ -205,6 +213,7 @@ impl Sessions {
         let key = sha256(id.as_bytes());
         let now = Instant::now();
         principal.session = Some(key);
+
         let mut sessions = self.sessions.lock();
         sessions.retain(|_, session| self.is_active(session, now));
         let is_own = |session: &UserSession| session.principal.subject == principal.subject;
@@ -213,9 +222,11 @@ impl Sessions {
         {
             end_oldest(&mut sessions, is_own);
         }
+
         if sessions.len() >= Self::MAX_SESSIONS {
             end_oldest(&mut sessions, |_| true);
         }
+
         let session = UserSession {
             public_id: random_id(),
             agent: agent.chars().take(MAX_AGENT_CHARS).collect(),
@@ -240,6 +251,7 @@ impl Sessions {
             sessions.remove(&key);
             return None;
         }
+
         session.last_used_at = now;
         session.address = address;
         self.unsaved.store(true, Ordering::Relaxed);
@@ -277,6 +289,7 @@ impl Sessions {
                 .idle
                 .saturating_sub(unused)
                 .min(self.absolute.saturating_sub(age));
+
             SignInSession {
                 id: session.public_id.clone(),
                 current: principal.session == Some(*key),
@@ -287,6 +300,7 @@ impl Sessions {
                 left_ms: millis(left),
             }
         };
+
         let sessions = self.sessions.lock();
         let is_own = |session: &UserSession| {
             session.principal.subject == principal.subject && self.is_active(session, now)
@@ -344,6 +358,7 @@ mod tests {
         let found = sessions.find(&id, LOCALHOST).unwrap();
         assert!(found.authenticated_within(Duration::from_secs(1)));
         assert!(sessions.find(&format!("{id}0"), LOCALHOST).is_none());
+
         let key = found.session.unwrap();
         assert!(sessions.is_valid(&key));
         sessions.end(&key);
@@ -352,6 +367,7 @@ mod tests {
         let id = sessions.start(ann.clone(), "", None);
         std::thread::sleep(Duration::from_millis(80));
         assert!(sessions.find(&id, LOCALHOST).is_none(), "it was not used");
+
         let id = sessions.start(ann, "", None);
         let used = (0..12).take_while(|_| {
             std::thread::sleep(Duration::from_millis(20));
@@ -385,6 +401,7 @@ mod tests {
             &"x".repeat(1_000),
             Some(Duration::from_secs(300)),
         );
+
         let remote = IpAddr::from([192, 0, 2, 7]);
         std::thread::sleep(Duration::from_millis(5));
         let ann = sessions.find(&ids[1], remote).unwrap();
@@ -407,6 +424,7 @@ mod tests {
                 .iter()
                 .all(|session| sessions.find(&session.id, LOCALHOST).is_none())
         );
+
         let bob = sessions.list_for(&person("bob"));
         assert!(
             bob[0].agent.len() == MAX_AGENT_CHARS && bob[0].left_ms > 60_000,

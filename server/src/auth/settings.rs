@@ -100,6 +100,7 @@ impl Roles {
         let user = format!("user:{user}");
         // A group must not impersonate a user by its name.
         let is_group = |group: &&String| !group.starts_with("user:");
+
         let matches = |names: &BTreeSet<String>| {
             names.contains(&user)
                 || groups
@@ -107,6 +108,7 @@ impl Roles {
                     .filter(is_group)
                     .any(|group| names.contains(group))
         };
+
         let role = self
             .by_role
             .iter()
@@ -143,6 +145,7 @@ mod tests {
                 .map(|name| (*name).to_owned())
                 .collect::<BTreeSet<_>>()
         };
+
         let roles = Roles {
             by_role: BTreeMap::from([
                 (Role::Viewer, names(&["all"])),
@@ -162,6 +165,7 @@ mod tests {
             roles.highest_role("ann", &names(&[])),
             Some((Role::Admin, false))
         );
+
         assert_eq!(
             roles.highest_role("bob", &names(&["ALL", "user:ann2", "zk ", "user:ann"])),
             None

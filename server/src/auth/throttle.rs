@@ -110,6 +110,7 @@ impl LoginThrottle {
             }
             table
         };
+
         let mut failures = FailureTables {
             accounts: HashMap::new(),
             others: table(&saved.others),
@@ -118,6 +119,7 @@ impl LoginThrottle {
             all: Failures::from_saved(saved.all.0, saved.all.1),
             signed_in: saved.signed_in,
         };
+
         for name in accounts {
             let account = saved.accounts.iter().find(|(account, ..)| account == name);
             let account = account.map(|(_, count, last)| Failures::from_saved(*count, *last));
@@ -125,11 +127,13 @@ impl LoginThrottle {
                 .accounts
                 .insert(name.clone(), account.unwrap_or_default());
         }
+
         let key = if saved.key.is_empty() {
             random_id()
         } else {
             saved.key
         };
+
         Self {
             key,
             failures: Mutex::new(failures),
@@ -168,6 +172,7 @@ impl LoginThrottle {
             all: tables.all.to_saved().unwrap_or_default(),
             signed_in: tables.signed_in.clone(),
         };
+
         drop(tables);
         // Numbers and texts are always valid JSON.
         let text = serde_json::to_vec(&saved).unwrap_or_default();
@@ -204,6 +209,7 @@ impl LoginThrottle {
             Level::AccountAndAddress => *failures = Failures::default(),
             Level::Account | Level::Address | Level::All => failures.undo_last(),
         });
+
         let network = self.keyed_hash("address", &client_network(address).to_string());
         let mut failures = self.failures.lock();
         let signed_in = failures.signed_in.entry(name.to_owned()).or_default();
@@ -237,6 +243,7 @@ impl LoginThrottle {
             Level::AccountAndAddress,
             &mut tables.pairs[index(pair_hash)],
         );
+
         if !tables
             .signed_in
             .get(name)
@@ -249,6 +256,7 @@ impl LoginThrottle {
             );
             update(Level::All, &mut tables.all);
         }
+
         update(Level::Address, &mut tables.addresses[index(address_hash)]);
     }
 
@@ -275,6 +283,7 @@ fn load(file: &Path) -> SavedFailures {
         }
         _ => return SavedFailures::default(),
     };
+
     serde_json::from_slice(&text).unwrap_or_else(|error| {
         tracing::warn!(%error, file = %file.display(), "cannot read the saved failed logins");
         SavedFailures::default()
@@ -347,12 +356,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         fail(&throttle, &["ann"], 8);
+
         let before = throttle.check("ann", address(1)).unwrap_err();
         for name in 0..100_000 {
             throttle.record_failure(&format!("name{name}"), address((name % 200) as u8));
         }
+
         let after = throttle.check("ann", address(1)).unwrap_err();
         assert!(after + Duration::from_secs(60) > before);
+
         // The file has a limited size and contains the failures, too.
         throttle.save();
         let file = folder.path().join(LoginThrottle::FILE);
@@ -374,15 +386,18 @@ mod tests {
     #[test]
     fn failures_survive_restart() {
         use std::os::unix::fs::PermissionsExt as _;
+
         let folder = tempfile::tempdir().unwrap();
         let open =
             || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
         let throttle = open();
         assert!(!throttle.has_unsaved());
+
         fail(&throttle, &["ann", "nobody"], 8);
         assert!(throttle.has_unsaved());
         throttle.save();
         assert!(!throttle.has_unsaved());
+
         let restarted = open();
         for name in ["ann", "nobody"] {
             let (before, after) = [&throttle, &restarted]
@@ -393,12 +408,14 @@ mod tests {
                 "{name}: {before:?} {after:?}"
             );
         }
+
         assert_eq!(restarted.check("bob", address(1)), Ok(()));
         let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE))
             .unwrap()
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
+
         std::fs::write(folder.path().join(LoginThrottle::FILE), "{").unwrap();
         assert_eq!(
             open().check("ann", address(1)),
@@ -425,12 +442,14 @@ mod tests {
         for from in 100..160 {
             throttle.record_failure("ann", address(from));
         }
+
         assert!(throttle.check("ann", address(2)).is_err());
         assert_eq!(
             throttle.check("ann", address(1)),
             Ok(()),
             "the account signed in there before"
         );
+
         throttle.save();
         let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         assert!(restarted.check("ann", address(2)).is_err());
@@ -455,10 +474,12 @@ mod tests {
         fail(&throttle, &["ann", "nobody"], 4);
         assert_eq!(throttle.check("ann", address(1)), Ok(()));
         assert_eq!(throttle.check("nobody", address(1)), Ok(()));
+
         fail(&throttle, &["ann", "nobody"], 4);
         let waits =
             ["ann", "nobody"].map(|name| throttle.check(name, address(1)).unwrap_err().as_secs());
         assert_eq!(waits[0], waits[1]);
+
         throttle.record_success("ann", address(1));
         assert_eq!(
             throttle.check("ann", address(1)),

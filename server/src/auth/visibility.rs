@@ -101,6 +101,7 @@ impl Visibility {
         if self.is_unrestricted() {
             return Some(finding);
         }
+
         let mut paths = finding.about.path().into_iter().chain(&finding.members);
         // A deadlock names its sessions by data of any lock.
         let is_masked = matches!(finding.about, FindingSubject::Sessions(_))
@@ -141,12 +142,14 @@ impl TreeRules for RulesAt<'_> {
                 .map(|(pattern, progress)| pattern.covering_step(*progress, name))
                 .collect()
         };
+
         let hidden = step(&self.visibility.hidden, &self.hidden);
         let masked = step(&self.visibility.masked, &self.masked);
         let is_relevant = hidden
             .iter()
             .chain(&masked)
             .any(|progress| !progress.is_dead_end());
+
         is_relevant.then_some(Self {
             visibility: self.visibility,
             hidden,
@@ -184,6 +187,7 @@ impl VisibleRevisions {
         if visibility.is_unrestricted() {
             return Arc::new(VisibleRevision::new(newest, Arc::default()));
         }
+
         // Locked during the computation, so that other callers with the same rules wait for the result.
         let mut revisions = self.0.lock();
         let cached = revisions.get(visibility).map(|(cached, _)| cached.clone());
@@ -202,6 +206,7 @@ impl VisibleRevisions {
             visible.visibility.clone(),
             (visible.clone(), Instant::now()),
         );
+
         visible
     }
 
@@ -242,6 +247,7 @@ impl VisibleRevision {
         if let View::Findings { code, limit } = view {
             return Content::Findings(self.findings(code.as_deref(), *limit as usize));
         }
+
         let mut content = view_content(&self.revision, view);
         match &mut content {
             Content::Overview(overview) => self.redact_overview(overview),
@@ -280,6 +286,7 @@ impl VisibleRevision {
             | Content::Findings(_)
             | Content::Journal(_) => {}
         }
+
         content
     }
 
@@ -398,6 +405,7 @@ impl VisibleRevision {
             all.iter()
                 .filter(|finding| code.is_none_or(|code| finding.code == code))
         };
+
         let total = u32::try_from(matching().count()).unwrap_or(u32::MAX);
         FindingList {
             total,
@@ -433,6 +441,7 @@ impl VisibleRevision {
         let Some(visibility) = self.restriction() else {
             return;
         };
+
         plan.excluded
             .retain(|excluded| visibility.can_see(&excluded.path));
         let locks = plan
@@ -444,14 +453,17 @@ impl VisibleRevision {
             .iter()
             .flat_map(|lock| views::hidden_names(&self.revision, lock))
             .collect();
+
         for znode in &mut plan.identities {
             if !visibility.can_see_data(&znode.path) {
                 names.extend(znode.identity.take());
             }
         }
+
         for excluded in &mut plan.excluded {
             self.redact_text(Some(excluded.path.clone()), &mut excluded.detail);
         }
+
         for message in plan
             .guards
             .iter_mut()
@@ -474,15 +486,18 @@ impl VisibleRevision {
         let Some(visibility) = self.restriction() else {
             return;
         };
+
         let quoted: Vec<_> = text
             .split('`')
             .filter_map(|part| ZnodePath::parse(part).ok())
             .collect();
         let is_hidden = quoted.iter().any(|path| !visibility.can_see(path));
+
         let names = about.into_iter().chain(quoted).flat_map(|path| {
             let lock = views::lock_around(&self.revision, &path).unwrap_or(path);
             views::hidden_names(&self.revision, &lock)
         });
+
         if is_hidden || mentions(text, &names.collect()) {
             *text = OMITTED.to_owned();
         }
@@ -494,6 +509,7 @@ impl VisibleRevision {
             node.data = Bytes::default();
             node.readable = false;
         }
+
         // These count hidden children, too.
         if !self.visibility.is_unrestricted()
             && let Some(visible) = self.node(&node.path)
@@ -502,6 +518,7 @@ impl VisibleRevision {
             node.stat.cversion = visible.stat.cversion;
             node.stat.pzxid = visible.stat.pzxid;
         }
+
         redact_acl(node.acl.as_deref_mut().unwrap_or_default(), role);
     }
 
@@ -509,6 +526,7 @@ impl VisibleRevision {
         if self.restriction().is_none() {
             return;
         }
+
         let FindingList { counts, rows, .. } = self.findings(None, views::MAX_OVERVIEW_FINDINGS);
         overview.findings = rows;
         overview.finding_counts = counts;
@@ -533,12 +551,14 @@ impl VisibleRevision {
         let Some(visibility) = self.restriction() else {
             return;
         };
+
         holders.retain(|holder| visibility.can_see(&holder.path));
         cures.retain(|cure| {
             cure.target
                 .as_ref()
                 .is_none_or(|target| visibility.can_see(&target.path))
         });
+
         let names = views::hidden_names(&self.revision, lock);
         for remedy in holders
             .iter_mut()
@@ -564,13 +584,16 @@ impl VisibleRevision {
         let Some(visibility) = self.restriction() else {
             return;
         };
+
         graph.edges.retain(|edge| visibility.can_see(&edge.lock));
         self.redact_deadlocks(&mut graph.deadlocks);
+
         for node in &mut graph.sessions {
             node.holds.retain(|path| visibility.can_see(path));
             node.waits.retain(|path| visibility.can_see(path));
             node.identity = None;
         }
+
         graph
             .sessions
             .retain(|node| !node.holds.is_empty() || !node.waits.is_empty());
@@ -581,6 +604,7 @@ impl VisibleRevision {
         let Some(visibility) = self.restriction() else {
             return;
         };
+
         let visible = |path: &ZnodePath| visibility.can_see(path);
         deadlocks.retain(|deadlock| {
             deadlock
@@ -588,11 +612,13 @@ impl VisibleRevision {
                 .iter()
                 .all(|member| visible(&member.holds) && visible(&member.waits_for))
         });
+
         for deadlock in deadlocks {
             deadlock
                 .members
                 .iter_mut()
                 .for_each(|member| member.identity = None);
+
             let victim = deadlock.victim.take();
             deadlock.victim = victim.filter(|victim| visibility.can_see_data(&victim.member));
             if let Some(victim) = &mut deadlock.victim {
@@ -644,12 +670,14 @@ mod tests {
                 tree.put(&parent, Record::default());
             }
         }
+
         let czxid = Zxid(i64::try_from(tree.len()).unwrap());
         let stat = Stat {
             czxid,
             ephemeral_owner: session,
             ..Stat::default()
         };
+
         tree.put(
             &path,
             Record {
@@ -672,6 +700,7 @@ mod tests {
             Just("/open/s/locks"),
             Just("/masked/s/leases"),
         ];
+
         (directory, 0..9_u8, 0..5_u32, 1..5_i64).prop_map(|(directory, kind, number, session)| {
             let guid = format!("0ce3bb87-0cf9-4763-bb37-{session:012}");
             let hex = guid.replace('-', "");
@@ -686,6 +715,7 @@ mod tests {
                 7 => (format!("member-{number:010}"), session),
                 _ => (format!("file{number}"), 0),
             };
+
             let is_visible =
                 directory.starts_with("/open") && !directory.contains("xyzzy") && kind != 6;
             let data = if is_visible { "plain" } else { "canary" };
@@ -694,6 +724,7 @@ mod tests {
             } else {
                 b""
             };
+
             (
                 format!("{directory}/{name}"),
                 session,
@@ -730,6 +761,7 @@ mod tests {
         views.extend((1..5).map(|session| View::Session {
             session: SessionId(session),
         }));
+
         for (path, _) in tree.walk() {
             views.push(View::Lock { path: path.clone() });
             views.push(View::Queue {
@@ -743,6 +775,7 @@ mod tests {
             }));
             views.push(View::Node { path });
         }
+
         views
     }
 
@@ -796,6 +829,7 @@ mod tests {
             );
             put(&mut tree, &format!("/files/{number}"), 0, b"");
         }
+
         put(&mut tree, "/files/xyzzy", 0, b"");
         let revision =
             Arc::new(Revision::first(info(), Timestamp(0)).next(tree, info(), Timestamp(1)));
@@ -808,6 +842,7 @@ mod tests {
         let Content::Locks(locks) = visible.view(&locks) else {
             panic!("{locks:?}")
         };
+
         assert_eq!((locks.total, locks.rows.len()), (12_000, 1));
         let files = ZnodePath::parse("/files").unwrap();
         assert_eq!(

@@ -49,10 +49,12 @@ pub(super) async fn release(
     let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path))
         .await?
         .lock;
+
     let is_selected = |member: &&Member| {
         (lock.path == *path || member.path == *path)
             && session.is_none_or(|session| member.session == Some(session))
     };
+
     let mut holders = lock.holders.iter().filter(is_selected);
     let no_holder = "the lock has no such holder; `zooscope who` lists its holders (not_holder)";
     let target = Target::from(holders.next().context(no_holder)?);
@@ -60,6 +62,7 @@ pub(super) async fn release(
         let message = "the lock has several holders; choose one with --session, or name its znode";
         return Err(Failure::usage(message));
     }
+
     execute(&client, &Action::Release(target), flags).await?;
     if !flags.dry_run
         && !flags.json
@@ -72,6 +75,7 @@ pub(super) async fn release(
             format!("Now held by {}.\n", holder(&lock))
         })?;
     }
+
     Ok(())
 }
 
@@ -127,6 +131,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
         })
         .map(drop);
     }
+
     eprintln!("{description}");
     let tickets = &body.requirements.tickets;
     let request = ExecuteRequest {
@@ -158,6 +163,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
             &json!(request),
         )
         .await?;
+
     if flags.json {
         print(
             client
@@ -167,17 +173,20 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
                 .json_line(answer.clone()),
         )?;
     }
+
     if from_json::<ApprovalRequired>(&answer).is_ok() {
         return Err(Failure::runtime(
             "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
         ));
     }
+
     let ExecutionResult {
         outcome,
         refusal,
         audit_id,
         ..
     } = from_json(&answer)?;
+
     match (outcome, refusal) {
         (Outcome::Done, _) if flags.json => Ok(()),
         (Outcome::Done, _) => print(format!("Done. Audit entry: {audit_id}\n")).map(drop),
@@ -204,6 +213,7 @@ fn describe(plan: &Plan, cluster: &str) -> String {
             text += &format!("  Owner    {} (session {session})\n", cell(&znode.identity));
         }
     }
+
     for (label, messages) in [
         ("Effect", &plan.effects),
         ("Risk", &plan.warnings),
@@ -215,6 +225,7 @@ fn describe(plan: &Plan, cluster: &str) -> String {
                 .map(|message| format!("  {label:7}  {}\n", one_line(&message.sentence))),
         );
     }
+
     text
 }
 
@@ -228,6 +239,7 @@ fn ask(given: &Option<String>, flag: &str, prompt: &str) -> Result<String, Failu
             "nothing was changed; add {flag} ({prompt})"
         )));
     }
+
     eprint!("{prompt}: ");
     let line = std::io::stdin().lines().next().and_then(Result::ok);
     Ok(line

@@ -83,6 +83,7 @@ impl Client {
             config: flags.config.clone(),
             ..config::Flags::default()
         };
+
         if source == config::Flags::default() && url.is_none() && !needs_console {
             let clusters = variable("ZOOSCOPE_ZOOKEEPER");
             source.zookeeper = clusters
@@ -92,6 +93,7 @@ impl Client {
                 .collect();
             source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
         }
+
         if source != config::Flags::default() {
             if needs_console {
                 return Err(Failure::usage(
@@ -100,6 +102,7 @@ impl Client {
             }
             return Self::in_process(&source, flags).await;
         }
+
         let token = flags
             .token_file
             .as_deref()
@@ -118,6 +121,7 @@ impl Client {
         };
         let clusters = client.clusters().await?;
         client.cluster = choose_cluster(flags, clusters.iter().map(|cluster| &*cluster.info.name))?;
+
         Ok(client)
     }
 
@@ -125,9 +129,11 @@ impl Client {
         let mut config = Config::load_for_reading(source)?;
         let cluster = choose_cluster(flags, config.clusters.iter().map(|cluster| &*cluster.name))?;
         config.clusters.retain(|known| known.name == cluster);
+
         let data_dir =
             tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
         config.data_dir = data_dir.path().to_owned();
+
         let address = config.listen.address;
         let (app, actions) = zooscope::start(config, address).await?;
         let router = zooscope::http::router(app, actions);
@@ -135,6 +141,7 @@ impl Client {
             router,
             _data_dir: data_dir,
         };
+
         Ok(Self {
             url: parse_url(DEFAULT_URL, false)?,
             cluster,
@@ -252,6 +259,7 @@ impl Client {
             self.url.path().trim_end_matches('/')
         ));
         url.query_pairs_mut().extend_pairs(parameters);
+
         let (status, headers, bytes) = self.transport.send(url, body).await.map_err(|error| {
             let advice = if body.is_some() {
                 "check the audit log before you try again"
@@ -259,11 +267,13 @@ impl Client {
                 "check --url, or read ZooKeeper directly with --zookeeper"
             };
             let cause = error.root_cause();
+
             Failure::runtime(format!(
                 "the console at {} does not answer: {cause}; {advice}",
                 self.url
             ))
         })?;
+
         if let Some(freshness) = read_freshness(&headers) {
             let mut worst = self.freshness.lock();
             *worst = Some(worst.map_or(freshness, |earlier| worse(earlier, freshness)));
@@ -271,6 +281,7 @@ impl Client {
         if status.is_success() {
             return Ok(bytes);
         }
+
         let problem = parse_json(&bytes).unwrap_or_default();
         let Some((detail, code)) = problem["detail"].as_str().zip(problem["code"].as_str()) else {
             return Err(Failure::runtime(format!(
@@ -278,6 +289,7 @@ impl Client {
                 self.url
             )));
         };
+
         let message = one_line(&format!("{detail} ({code})"));
         Err(match status {
             StatusCode::UNAUTHORIZED => Failure::usage(format!(
@@ -307,6 +319,7 @@ impl Transport {
                     None => request.header(header::ORIGIN, origin),
                 };
                 let response = request.timeout(REQUEST_TIMEOUT).send().await?;
+
                 Ok((
                     response.status(),
                     response.headers().clone(),
@@ -320,6 +333,7 @@ impl Transport {
                     .extension(peer);
                 let response = router.clone().oneshot(request.body(Body::empty())?).await?;
                 let (head, body) = response.into_parts();
+
                 Ok((
                     head.status,
                     head.headers,
@@ -367,6 +381,7 @@ fn parse_url(text: &str, has_token: bool) -> Result<Url, Failure> {
             "--url: the token would be sent unencrypted; use an https:// address",
         ));
     }
+
     Ok(url)
 }
 

@@ -55,6 +55,7 @@ impl Source {
         if !(as_json && is_expected) {
             eprintln!("{}", one_line(&self.sentence()));
         }
+
         if !as_json {
             self.notices()
                 .iter()
@@ -80,10 +81,12 @@ impl Source {
                 notice::FALLBACK_EFFECT
             )
         });
+
         let keeper = info.is_keeper().then(|| notice::KEEPER_ACTIONS.to_owned());
         let private = info
             .has_private_znodes
             .then(|| notice::PRIVATE_ZNODES.to_owned());
+
         let rollback = info.rollback.map(|rollback| {
             format!(
                 "Warning: ZooKeeper went back at {:#}. {}",
@@ -91,6 +94,7 @@ impl Source {
                 notice::rollback(&rollback)
             )
         });
+
         [fallback, keeper, private, rollback]
             .into_iter()
             .flatten()
@@ -105,6 +109,7 @@ impl Source {
             freshness["rollback"] = json!(info.rollback);
             freshness["has_private_znodes"] = info.has_private_znodes.into();
         }
+
         if let Some(fields) = body.as_object_mut() {
             fields.insert("freshness".to_owned(), freshness);
         }

@@ -50,10 +50,12 @@ pub(super) async fn render(
             let time = at.map(|at| at.to_string());
             let mut parameters = vec![("path", lock.path.as_str())];
             parameters.extend(time.as_deref().map(|time| ("at", time)));
+
             let body = client.get("locks/at", &parameters).await?;
             if let Some(at) = at {
                 warn_about_gap(client, *at).await?;
             }
+
             format(&body, as_json, |body| {
                 who(&body, at.unwrap_or_else(clock::now))
             })?
@@ -84,6 +86,7 @@ pub(super) async fn render(
                     failure,
                 });
             }
+
             let text: String = String::from_utf8_lossy(&data)
                 .lines()
                 .map(|line| one_line(line) + "\n")
@@ -97,6 +100,7 @@ pub(super) async fn render(
                 .iter()
                 .map(|finding| finding.severity)
                 .max();
+
             if fail_on.is_some() && worst >= *fail_on {
                 let message = format!("found a problem with the severity {}", cell(worst));
                 failure = Some(Failure {
@@ -108,6 +112,7 @@ pub(super) async fn render(
                     "cannot rule out problems, because the data is not live (not_live)",
                 ));
             }
+
             format(&list, as_json, |list| findings(list, client.is_live()))?
         }
         ViewCommand::History { lock, since } => {
@@ -118,6 +123,7 @@ pub(super) async fn render(
                 ("from", &from.to_string()),
                 ("limit", &limit),
             ];
+
             format(
                 &client.get("history/lock", &parameters).await?,
                 as_json,
@@ -154,6 +160,7 @@ async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
 fn locks(mut page: Page<LockBody>) -> String {
     page.items
         .sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
+
     let row = |LockBody {
                    lock,
                    held_ms,
@@ -162,6 +169,7 @@ fn locks(mut page: Page<LockBody>) -> String {
                }| {
         // If the console has not seen the hand-over, the time includes the holder's wait.
         let bound = if lock.held_seen { "" } else { "≤ " };
+
         // Without a stat, the console only knows when it first saw a znode.
         let held_ms =
             held_ms.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
@@ -173,6 +181,7 @@ fn locks(mut page: Page<LockBody>) -> String {
         };
         let longest_wait =
             cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
+
         [
             cell(&lock.path),
             cell(lock.kind),
@@ -182,6 +191,7 @@ fn locks(mut page: Page<LockBody>) -> String {
             longest_wait,
         ]
     };
+
     table(
         ["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"],
         page.items.into_iter().map(row),
@@ -197,12 +207,14 @@ pub(super) fn holder(lock: &Lock) -> String {
                 "owner unknown".to_owned()
             }
         };
+
         member
             .identity
             .clone()
             .or(member.session.map(|id| id.to_string()))
             .unwrap_or_else(unnamed)
     };
+
     let first = cell(lock.holders.first().map(name));
     if lock.held_by > 1 {
         format!("{first} and {} more", lock.held_by - 1)
@@ -225,6 +237,7 @@ fn queues(page: Page<QueueBody>) -> String {
             out_rate,
             ..
         } = queue;
+
         let oldest = duration(oldest_ms);
         [
             cell(path),
@@ -236,6 +249,7 @@ fn queues(page: Page<QueueBody>) -> String {
             rate(out_rate),
         ]
     };
+
     table(
         ["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"],
         page.items.into_iter().map(row),
@@ -253,6 +267,7 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
             name,
             ..
         } = member;
+
         let bound = if member.has_stat() { "" } else { "≥ " };
         let age = format!("{bound}{}", format_duration(created.millis_until(now)));
         [
@@ -264,6 +279,7 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
             cell(name),
         ]
     };
+
     let Lock {
         path,
         kind,
@@ -278,6 +294,7 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         ["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"],
         rows,
     );
+
     format!(
         "{}: {}, {recipe} ({})\n{members}",
         cell(path),
@@ -298,6 +315,7 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
         };
         Ok::<_, Failure>(page.items.into_iter().rev().map(entry).collect::<Vec<_>>())
     };
+
     let mut open = children(root, 1).await?;
     let mut rows = Vec::new();
     while let Some((path, level, child)) = open.pop() {
@@ -308,6 +326,7 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
                 found => open.extend(found?),
             }
         }
+
         let known = |text: String| {
             if child.has_stat() {
                 text
@@ -315,6 +334,7 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
                 "-".to_owned()
             }
         };
+
         let Child {
             num_children,
             data_length,
@@ -322,11 +342,13 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
             session,
             ..
         } = child;
+
         let path = if child.readable {
             cell(path)
         } else {
             format!("{} (no read access)", cell(path))
         };
+
         rows.push([
             path,
             known(cell(num_children)),
@@ -335,6 +357,7 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
             cell(session),
         ]);
     }
+
     Ok(table(
         ["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"],
         rows.into_iter(),
@@ -350,6 +373,7 @@ fn findings(list: FindingList, is_live: bool) -> String {
         };
         return format!("{text}\n");
     }
+
     let left_out = left_out(list.total.saturating_sub(list.rows.len() as u32));
     let rows = list.rows.into_iter().map(|row| {
         [
@@ -374,6 +398,7 @@ fn history(timeline: LockTimeline) -> String {
                 format_duration(ms)
             )
         };
+
         let waited = measured(row.joined.millis_until(row.acquired.unwrap_or(end)));
         let held = cell(row.acquired.map(|at| measured(at.millis_until(end))));
         [
@@ -385,6 +410,7 @@ fn history(timeline: LockTimeline) -> String {
             time(row.ended),
         ]
     });
+
     let mut text = table(
         ["CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED"],
         rows,
@@ -400,6 +426,7 @@ fn history(timeline: LockTimeline) -> String {
             until.unwrap_or(timeline.to)
         );
     }
+
     text + &left_out(timeline.left_out)
 }
 
@@ -427,10 +454,12 @@ pub(super) fn cell(value: impl Serialize) -> String {
 fn table<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     /// A longer cell shifts only its own row.
     const MAX_WIDTH: usize = 100;
+
     let rows: Vec<_> = [headings.map(str::to_owned)]
         .into_iter()
         .chain(rows)
         .collect();
+
     let width = |column: usize| {
         rows.iter()
             .map(|row| row[column].chars().count())
@@ -438,6 +467,7 @@ fn table<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String
             .unwrap_or(0)
             .min(MAX_WIDTH)
     };
+
     let widths: [usize; N] = std::array::from_fn(width);
     let line = |row: &[String; N]| {
         let cells: String = row

@@ -38,6 +38,7 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         (None, Some(path)) => read_secret("alert.url_file", &path)?,
         _ => return invalid("alert.url", "write either `url` or `url_file`"),
     };
+
     // The error must not contain the URL, because it may be secret.
     let uri = url.expose().parse::<Uri>().unwrap_or_default();
     let host = uri
@@ -46,6 +47,7 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     let Some(host) = host.map(str::to_owned) else {
         return invalid("alert.url", "must be an http:// or https:// address");
     };
+
     let is_code = |code: &&String| {
         !code.is_empty() && code.chars().all(|c| c.is_ascii_lowercase() || c == '_')
     };
@@ -55,6 +57,7 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
             format!("`{code}` is not the code of a finding, such as waiting_long"),
         );
     }
+
     Ok(Receiver {
         url,
         host,
@@ -84,6 +87,7 @@ pub(super) fn parse_public_url(text: &str) -> Result<String, Error> {
     let url = reqwest::Url::parse(text)
         .ok()
         .filter(|url| matches!(url.scheme(), "http" | "https"));
+
     let url = url.ok_or_else(|| {
         Error::value(
             "public_url",

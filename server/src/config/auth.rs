@@ -111,6 +111,7 @@ impl AuthTable {
                 return invalid("auth.mode", why);
             }
         };
+
         let absolute = session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?
             .unwrap_or(DEFAULT_ABSOLUTE);
         let default_idle = if mode == AuthMode::Key {
@@ -121,6 +122,7 @@ impl AuthTable {
         let idle = session_lifetime("auth.idle", &self.idle, absolute)?.unwrap_or(default_idle);
         let users = self.parse_users(absolute)?;
         let tokens = parse_tokens(self.token)?;
+
         for (key, is_set, needed_in) in [
             ("auth.user", !users.is_empty(), AuthMode::Static),
             ("auth.proxy", self.proxy.is_some(), AuthMode::Proxy),
@@ -135,6 +137,7 @@ impl AuthTable {
                 return invalid(key, why);
             }
         }
+
         if mode != AuthMode::None && self.loopback_role.is_some() {
             let why = format!("is not used while `auth.mode` is {mode}; remove it");
             return invalid("auth.loopback_role", why);
@@ -145,6 +148,7 @@ impl AuthTable {
                 format!("is not used while `auth.mode` is {mode}; remove it"),
             );
         }
+
         Ok(Auth {
             mode,
             loopback_role: self.loopback_role.unwrap_or(Role::Admin),
@@ -164,6 +168,7 @@ impl AuthTable {
             #[serde(default)]
             user: Vec<UserTable>,
         }
+
         let file: UsersFile = toml::from_str(&self.users_text()?).map_err(|error| {
             // The complete error would contain the line, and so a password hash.
             Error::value(
@@ -171,6 +176,7 @@ impl AuthTable {
                 format!("the file is invalid: {}", without_value(error.message())),
             )
         })?;
+
         let mut users = BTreeMap::new();
         for table in self.user.iter().chain(&file.user) {
             let key = format!("auth.user `{}`", table.name);
@@ -181,6 +187,7 @@ impl AuthTable {
                 let why = "only viewers can have their own `idle`, so that unattended screens cannot change anything";
                 return invalid(key, why);
             }
+
             let idle = session_lifetime(&key, &table.idle, absolute)?;
             let user = User {
                 password,
@@ -192,6 +199,7 @@ impl AuthTable {
                 return invalid(key, "there are two users with this name");
             }
         }
+
         Ok(users)
     }
 }
@@ -202,6 +210,7 @@ fn session_lifetime(
     max: Duration,
 ) -> Result<Option<Duration>, Error> {
     let Some(text) = text else { return Ok(None) };
+
     let is_valid = |time: &Duration| (Duration::from_secs(60)..=max).contains(time);
     parse_duration(text)
         .filter(is_valid)
@@ -244,6 +253,7 @@ fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Er
         let hash = hash.ok_or_else(|| {
             error("`sha256` must have 64 hexadecimal digits: printf %s TOKEN | sha256sum")
         })?;
+
         let expires: Timestamp = expires
             .parse()
             .map_err(|_| error("`expires` must be a time, such as 2026-12-31T00:00:00Z"))?;
@@ -264,6 +274,7 @@ fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Er
             return Err(error("two tokens are the same"));
         }
     }
+
     Ok(tokens)
 }
 
@@ -281,6 +292,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
             "forwarded",
             "x-forwarded-for",
         ];
+
         if name.bytes().all(is_valid) && !reserved.contains(&name.as_str()) {
             Ok(name)
         } else {
@@ -290,6 +302,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
             )
         }
     };
+
     let from = parse_networks("auth.proxy.from", &table.from)?;
     if from.is_empty() {
         return invalid(
@@ -303,6 +316,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
             "required, because nobody could sign in without it",
         );
     }
+
     let user_header = header("auth.proxy.user_header", &table.user_header)?;
     let secret_header = header("auth.proxy.secret_header", &table.secret_header)?;
     if user_header == secret_header {
@@ -311,6 +325,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
             "must not be the same as `user_header`",
         );
     }
+
     let groups_header = table.groups_header.as_deref();
     let secret = read_secret("auth.proxy.secret_file", &table.secret_file)?;
     if secret.expose().len() < 16 {
@@ -319,6 +334,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
             "the secret must have at least 16 characters",
         );
     }
+
     Ok(Proxy {
         from,
         user_header,
@@ -360,6 +376,7 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
             return invalid(key, "must be an https:// address");
         }
     }
+
     if !table.redirect_url.ends_with("/oidc/callback") {
         let why = "must be the address of this console and end in /oidc/callback";
         return invalid("auth.oidc.redirect_url", why);
@@ -370,6 +387,7 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
             "required, because nobody could sign in without it",
         );
     }
+
     let secret = table
         .client_secret_file
         .map(|path| read_secret("auth.oidc.client_secret_file", &path));
@@ -429,6 +447,7 @@ pub(crate) mod tests {
             let error = check(toml).expect_err(toml);
             assert!(error.contains(expected), "{toml}: {error}");
         }
+
         let token = format!(
             "[[token]]\nname = 't'\nsha256 = '{}'\nrole = 'viewer'\nexpires = '2100-01-01T00:00:00Z'",
             "a".repeat(64)
@@ -450,6 +469,7 @@ pub(crate) mod tests {
             (10, 10),
             "`idle` is at most `absolute`"
         );
+
         let phc = Phc::hash("correct horse").unwrap();
         let user = |role: &str, idle: &str| {
             let table = format!(
@@ -458,12 +478,14 @@ pub(crate) mod tests {
             );
             check(&format!("mode = 'static'\n{table}idle = '{idle}'"))
         };
+
         let wall = user("viewer", "8h").unwrap();
         assert_eq!(
             wall.users["wall"].idle,
             Some(Duration::from_secs(8 * 3_600))
         );
         assert_eq!(minutes(&wall), (15, 480), "the default is unchanged");
+
         for (role, idle) in [
             ("operator", "8h"),
             ("admin", "20m"),
@@ -480,14 +502,17 @@ pub(crate) mod tests {
     #[test]
     fn networks_require_a_mask() {
         use crate::auth::settings::contains_address;
+
         let parse = |text: &str| parse_networks("k", &[text.to_owned()]);
         for invalid in ["10.0.0.1", "2001:db8::1", "10.0.0.0/33", "", "*"] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
+
         let ten = parse("10.0.0.0/8").unwrap();
         assert!(contains_address(&ten, "10.1.2.3".parse().unwrap()));
         assert!(contains_address(&ten, "::ffff:10.1.2.3".parse().unwrap()));
         assert!(!contains_address(&ten, "11.0.0.1".parse().unwrap()));
+
         assert!(!contains_address(
             &parse("2001:db8::1/128").unwrap(),
             "2001:db8::2".parse().unwrap()

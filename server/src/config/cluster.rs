@@ -67,6 +67,7 @@ impl AdminUrl {
                 "https:// is not supported; write an http:// address, or \"off\"".to_owned(),
             );
         }
+
         let is_valid = |uri: Uri| {
             uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none()
         };
@@ -82,6 +83,7 @@ impl AdminUrl {
                     .to_owned(),
             );
         }
+
         if servers > 1 && !text.contains(Self::HOST) {
             return Err("there are several servers, so the address must contain {host}".to_owned());
         }
@@ -186,6 +188,7 @@ pub(super) fn parse_clusters(
     if tables.is_empty() {
         tables.push(ClusterTable::from_flag("127.0.0.1:2181"));
     }
+
     let mut names = BTreeSet::new();
     let parse = |table: ClusterTable| {
         if !names.insert(table.name.clone()) {
@@ -208,6 +211,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
             "the name of a cluster must have 1 to 64 letters, digits, '-', '_' and '.'",
         );
     }
+
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
         if table.zookeeper.contains('@') {
             return Error::value(
@@ -215,6 +219,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
                 "the connect string is not valid; credentials belong in [cluster.auth]",
             );
         }
+
         Error::value(
             key,
             format!(
@@ -223,16 +228,19 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
             ),
         )
     })?;
+
     check_range(
         &format!("{key}.session_timeout_ms"),
         table.session_timeout_ms,
         2_000..=120_000,
     )?;
     check_range(&format!("{key}.reply_mib"), table.reply_mib, 1..=1_024)?;
+
     let positive = |name: &str, value: u32| {
         NonZeroU32::new(value)
             .ok_or_else(|| Error::value(format!("{key}.{name}"), "must be at least 1"))
     };
+
     let admin = AdminUrl::parse(&table.admin, connect.servers().len())
         .map_err(|why| Error::value(format!("{key}.admin"), why))?;
     let label = table.environment.map(|label| label.trim().to_owned());
@@ -241,6 +249,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     }) {
         return invalid(format!("{key}.environment"), "must have 1 to 32 characters");
     }
+
     check_tls(key, &connect, table.tls.is_some())?;
     let mirror_access = ConnectOptions {
         tls: table.tls.map(|tls| parse_tls(key, tls)).transpose()?,
@@ -252,10 +261,12 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         connect,
     };
     let mut action_access = mirror_access.clone();
+
     // A read-only console doesn't even load these credentials.
     if let Some(actor) = table.actor.filter(|_| !read_only) {
         apply_actor(key, actor, &mut action_access)?;
     }
+
     check_encryption(key, &mirror_access)?;
     check_encryption(key, &action_access)?;
     Ok(Cluster {
@@ -287,6 +298,7 @@ fn parse_tls(key: &str, table: TlsTable) -> Result<TlsFiles, Error> {
         ca: table.ca,
         client_certificate,
     };
+
     // Reading the files now reports mistakes at the start.
     tls.client_config()
         .map_err(|(field, why)| Error::value(format!("{key}.tls.{field}"), why))?;
@@ -349,6 +361,7 @@ fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), E
         let why = "must have 1 to 128 printable ASCII characters without ':'";
         return invalid(format!("{key}.user"), why);
     }
+
     Ok((
         user,
         read_secret(&format!("{key}.password_file"), &password_file)?,
@@ -397,6 +410,7 @@ fn apply_actor(
         tls.client_config()
             .map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))?;
     }
+
     Ok(())
 }
 
@@ -412,6 +426,7 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
         let why = "write tcp+tls:// before each server, because [cluster.tls] is set";
         return invalid(format!("{key}.zookeeper"), why);
     }
+
     Ok(())
 }
 
@@ -428,6 +443,7 @@ fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
     let Some(server) = unencrypted.next().filter(|_| has_password) else {
         return Ok(());
     };
+
     let why = format!(
         "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
          [cluster.tls]"

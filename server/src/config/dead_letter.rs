@@ -27,6 +27,7 @@ impl DeadLetters {
                 format!("there can be at most {} tables", Self::MAX_TABLES),
             );
         }
+
         let parse = |DeadLetterTable { queue, to }| {
             let pattern = parse_pattern("dead_letter.queue", &queue)?;
             let sample = ZnodePath::parse("/a/b")
@@ -42,8 +43,10 @@ impl DeadLetters {
                 );
                 return invalid("dead_letter.to", why);
             }
+
             Ok((pattern, to))
         };
+
         tables
             .into_iter()
             .map(parse)
@@ -88,11 +91,13 @@ mod tests {
             table("/a/*", "{parent}/{name}-dead"),
         ])
         .unwrap();
+
         let directory = |path: &str| {
             dead_letters
                 .directory_for(&ZnodePath::parse(path).unwrap())
                 .map(|path| path.as_str().to_owned())
         };
+
         assert_eq!(
             directory("/billing/eu/invoices").as_deref(),
             Some("/dead/billing/eu/invoices")

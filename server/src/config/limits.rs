@@ -54,6 +54,7 @@ impl Limits {
             self.streams_per_person,
             1..=10_000,
         )?;
+
         check_range("limits.sockets", self.sockets, 10..=100_000)?;
         check_range(
             "limits.sockets_per_address",
@@ -62,6 +63,7 @@ impl Limits {
         )?;
         check_range("limits.bulk_items", self.bulk_items, 1..=100_000)?;
         check_range("limits.subscriptions", self.subscriptions, 1..=1_000)?;
+
         check_range(
             "limits.actions_per_minute",
             self.actions_per_minute.unwrap_or(1),
@@ -154,6 +156,7 @@ fn levels(key: &str, [watch, warn, critical]: [u64; 3]) -> Result<SeverityLevels
         let why = "the three numbers must not decrease: info, warning, critical";
         return invalid(format!("thresholds.{key}"), why);
     }
+
     Ok(SeverityLevels {
         watch: seconds(key, watch)?,
         warn: seconds(key, warn)?,
@@ -204,6 +207,7 @@ impl AuditTable {
             .iter()
             .map(|mask| parse_pattern("audit.mask.path", &mask.path));
         let masks = masks.collect::<Result<_, _>>()?;
+
         Ok(Audit {
             keep_days: self.keep_days,
             data_bytes: self.data_bytes,

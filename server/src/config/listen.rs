@@ -46,6 +46,7 @@ impl Certificate {
         let chain = read_certificates(&self.certificate)
             .map_err(|why| Error::value("tls.certificate", why))?;
         let key = read_private_key(&self.key).map_err(|why| Error::value("tls.key", why))?;
+
         let mut config = ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(chain, key)
@@ -74,6 +75,7 @@ impl Listen {
 
     pub(super) fn parse(flag: Option<&str>, file: &File) -> Result<Self, Error> {
         const MAX_DRAIN_SECONDS: u64 = 60;
+
         let address = parse_address(
             "listen",
             flag.or(file.listen.as_deref()).unwrap_or("127.0.0.1:9180"),
@@ -82,14 +84,17 @@ impl Listen {
         if drain > MAX_DRAIN_SECONDS {
             return invalid("drain_s", format!("must be at most {MAX_DRAIN_SECONDS}"));
         }
+
         let is_invalid = |host: &&String| host.is_empty() || host.contains(['/', ':', ' ']);
         if let Some(host) = file.allowed_hosts.iter().find(is_invalid) {
             return invalid("allowed_hosts", format!("`{host}` is not a host name"));
         }
+
         let ops_address = file
             .ops_listen
             .as_deref()
             .map(|text| parse_address("ops_listen", text));
+
         Ok(Self {
             address,
             ops_address: ops_address.transpose()?,
@@ -142,10 +147,12 @@ impl Listen {
             );
             return invalid("listen", why);
         }
+
         if auth.mode == AuthMode::None && !self.trusted_proxies.is_empty() {
             let why = "through a proxy, everybody can reach the console, but nobody has to sign in; set `auth.mode`";
             return invalid("trusted_proxies", why);
         }
+
         let callback = format!("{}/oidc/callback", self.base_path);
         if auth
             .oidc
@@ -160,6 +167,7 @@ impl Listen {
                     .iter()
                     .any(|trusted| trusted.contains(network))
             };
+
             if !proxy.from.iter().all(is_trusted) {
                 return invalid(
                     "trusted_proxies",
@@ -167,6 +175,7 @@ impl Listen {
                 );
             }
         }
+
         if self.is_reachable_remotely() && self.allowed_hosts.is_empty() {
             let why =
                 "set the host name that browsers use for this console, such as console.example.com";
@@ -194,6 +203,7 @@ fn parse_base_path(text: &str) -> Result<String, Error> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
     };
+
     if path.is_empty()
         || path
             .strip_prefix('/')
@@ -201,6 +211,7 @@ fn parse_base_path(text: &str) -> Result<String, Error> {
     {
         return Ok(path.to_owned());
     }
+
     invalid(
         "base_path",
         format!(

@@ -65,6 +65,7 @@ pub(super) fn parse_policy(
             min_role: unless.unwrap_or(Role::Admin),
         })
     };
+
     Ok(Policy {
         rules: rules
             .into_iter()
@@ -87,6 +88,7 @@ pub(crate) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<()
         .rules
         .iter()
         .map(|rule| ("policy", &rule.cluster, &rule.path));
+
     let masks = policy
         .masks
         .iter()
@@ -102,6 +104,7 @@ pub(crate) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<()
             return invalid(format!("{table}.cluster of `{path}`"), why);
         }
     }
+
     Ok(())
 }
 
@@ -116,6 +119,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
             .map(parse)
             .collect::<Result<Vec<_>, Error>>()
     };
+
     for (role, names) in table.allow.iter().flatten() {
         if *role == Role::Viewer {
             return invalid(
@@ -123,6 +127,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
                 "viewers can never change anything; write operator or admin",
             );
         }
+
         let is_read_only =
             |name: &&String| Permission::from_name(name).is_some_and(|named| !named.writes());
         if let Some(name) = names.iter().find(is_read_only) {
@@ -132,6 +137,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
             );
         }
     }
+
     let allow = table
         .allow
         .map(|allow| by_role("allow", allow))
@@ -141,6 +147,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
         None => Permission::all().collect(),
         Some(names) => parse_permissions(&key("actions"), &names)?,
     };
+
     let require = table
         .require
         .map(|require| parse_requirements(&key("require"), require, mode));
@@ -152,6 +159,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
                 format!("`{text}` is not valid; write a rate such as 3/10m/user"),
             )
         })?;
+
         let rate = RateLimit {
             max_actions,
             period,
@@ -159,10 +167,12 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
         };
         require.get_or_insert_default().rates.insert(rate);
     }
+
     if allow.is_none() && deny.is_empty() && require.is_none() {
         let why = "has no effect; write allow, deny, require or rate";
         return invalid(format!("policy of `{path}`"), why);
     }
+
     Ok(Rule {
         cluster: table.cluster,
         path,
@@ -177,6 +187,7 @@ fn parse_permissions(key: &str, names: &[String]) -> Result<BTreeSet<Permission>
     if names.iter().any(|name| name == "*") {
         return Ok(Permission::all().collect());
     }
+
     let parse = |name: &String| {
         Permission::from_name(name).ok_or_else(|| {
             let known: Vec<_> = Permission::all().map(Permission::name).collect();
@@ -202,6 +213,7 @@ fn parse_requirements(
             "`approvals` is impossible if `auth.mode` is none, because there are no other users";
         return invalid(key, why);
     }
+
     let parse_step_up = |text: String| {
         let time = parse_duration(&text).filter(|time| *time >= Duration::from_secs(3));
         time.ok_or_else(|| {
@@ -211,6 +223,7 @@ fn parse_requirements(
             )
         })
     };
+
     let step_up = require.step_up.map(parse_step_up).transpose()?;
     if step_up.is_some() && matches!(mode, AuthMode::None | AuthMode::Proxy) {
         let why = format!(
@@ -225,6 +238,7 @@ fn parse_requirements(
     {
         return invalid(key, "`ticket` must be a pattern such as INC-*");
     }
+
     Ok(Requirements {
         reason: require.reason,
         tickets: require.ticket.into_iter().collect(),
@@ -322,6 +336,7 @@ pub(crate) mod tests {
             let error = parse_policy(tables.policy, tables.mask, AuthMode::None)
                 .unwrap_err()
                 .to_string();
+
             assert!(
                 error.contains("policy.require of `/a`") && error.contains("is impossible"),
                 "{error}"
@@ -345,10 +360,12 @@ pub(crate) mod tests {
         ] {
             assert_eq!(parse_duration(invalid), None, "{invalid}");
         }
+
         assert_eq!(
             parse_rate("3/10m/user"),
             Some((3, Duration::from_secs(600)))
         );
+
         for invalid in [
             "3/10m",
             "0/10m/user",

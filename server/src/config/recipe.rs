@@ -100,6 +100,7 @@ mod tests {
         let read = from_toml(text).unwrap();
         let written = to_toml(read.clone()).unwrap();
         assert_eq!(from_toml(&written).unwrap(), read, "{written}");
+
         assert!(
             written.contains(r"members = 'n-(?<sequence>\d+)'"),
             "{written}"

@@ -45,6 +45,7 @@ impl Sources {
             .map(Self::read_file)
             .transpose()?
             .unwrap_or_default();
+
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         sources.apply(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))))?;
         let cluster_key = sources
@@ -55,6 +56,7 @@ impl Sources {
             let why = "--zookeeper and ZOOSCOPE_ZOOKEEPER would override this; set ZOOSCOPE__CLUSTER__0__ZOOKEEPER instead";
             return invalid(variable_name(key), why);
         }
+
         Ok(sources)
     }
 
@@ -63,6 +65,7 @@ impl Sources {
             path: path.to_owned(),
             source,
         })?;
+
         let table: Table = toml::from_str(&text).map_err(|error| {
             // The complete error would quote the line, which may contain a secret.
             let offset = error.span().map_or(0, |span| span.start);
@@ -71,6 +74,7 @@ impl Sources {
                 .take(offset)
                 .filter(|byte| *byte == b'\n')
                 .count();
+
             Error::value(
                 "config",
                 format!(
@@ -80,10 +84,12 @@ impl Sources {
                 ),
             )
         })?;
+
         let file_has_passwords = table
             .get("auth")
             .and_then(|auth| auth.get("user"))
             .is_some();
+
         Ok(Self {
             file: Some(path.to_owned()),
             text,
@@ -104,9 +110,11 @@ impl Sources {
                 None => refuse_unknown(&name, &text)?,
             }
         }
+
         // Entry 2 of a list must exist before entry 10.
         let order = |part: &str| (part.parse::<usize>().ok(), part.to_owned());
         values.sort_by_cached_key(|(key, _)| key.split('.').map(order).collect::<Vec<_>>());
+
         for (key, value) in values {
             *entry(&mut self.table, &key)
                 .map_err(|why| Error::value(variable_name(&key), why))? = value;
@@ -146,6 +154,7 @@ impl Config {
         if !flags.zookeeper.is_empty() {
             sources.table.remove("cluster");
         }
+
         let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
         if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
             *clusters = clusters
@@ -164,6 +173,7 @@ impl Config {
                 .next()
                 .is_some_and(|name| SECRET_KEYS.contains(&name));
             let value = if is_secret { "(hidden)".into() } else { value };
+
             settings.insert(
                 key.to_owned(),
                 Setting {
@@ -173,6 +183,7 @@ impl Config {
                 },
             );
         };
+
         flatten(defaults)
             .into_iter()
             .for_each(|(key, value)| add(&key, value, "default"));
@@ -184,12 +195,14 @@ impl Config {
                 .into(),
             "default",
         );
+
         for (key, value) in flatten(sources.table.clone()) {
             add(&key, value, &sources.source(&key));
         }
         if let Some(listen) = &flags.listen {
             add("listen", listen.clone().into(), &flag_source("listen"));
         }
+
         if let Some(folder) = &flags.data_dir {
             add(
                 "data_dir",
@@ -197,9 +210,11 @@ impl Config {
                 &flag_source("data-dir"),
             );
         }
+
         if flags.read_only {
             add("read_only", true.into(), &flag_source("read-only"));
         }
+
         for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
             let connect = cluster.mirror_access.connect.to_string();
             let source = flag_source("zookeeper");
@@ -208,12 +223,14 @@ impl Config {
                 cluster.name.clone().into(),
                 &source,
             );
+
             add(
                 &format!("cluster.{index}.zookeeper"),
                 connect.into(),
                 &source,
             );
         }
+
         if self.auth.mode != AuthMode::None {
             settings.remove("auth.loopback_role");
         }
@@ -270,9 +287,11 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
         "URL",
         "ZOOKEEPER",
     ];
+
     let Some(rest) = name.strip_prefix("ZOOSCOPE_") else {
         return Ok(());
     };
+
     // Kubernetes sets `<service>_PORT` to a URL. A plain number is a user's attempt to set the port.
     let is_service_url = name.ends_with("_PORT") && value.contains("://");
     let is_from_kubernetes =
@@ -287,6 +306,7 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
             "unknown variable; set the port with ZOOSCOPE_LISTEN, as in 127.0.0.1:9180",
         );
     }
+
     invalid(
         name,
         "unknown variable; check its spelling, and write keys with two underscores, as in ZOOSCOPE__AUTH__MODE",
@@ -313,6 +333,7 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
         if index.is_some() && *value == empty() {
             *value = Value::Array(Vec::new());
         }
+
         value = match (value, index) {
             (Value::Table(table), None) => table.entry(part).or_insert_with(empty),
             (Value::Array(list), index) => {
@@ -330,6 +351,7 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
             }
         };
     }
+
     Ok(value)
 }
 
@@ -356,6 +378,7 @@ fn flatten(table: Table) -> BTreeMap<String, Value> {
             value => drop(values.insert(key, value)),
         }
     }
+
     values
 }
 
@@ -376,12 +399,14 @@ mod tests {
         let text = lines.collect::<Vec<_>>().join("\n");
         let values = flatten(text.parse().unwrap());
         assert!(values.len() > 110, "{}", values.len());
+
         let mut sources = Sources::default();
         let unquoted = |value: &Value| {
             value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned)
         };
+
         sources
             .apply(
                 values
@@ -389,6 +414,7 @@ mod tests {
                     .map(|(key, value)| (variable_name(key), unquoted(value))),
             )
             .unwrap();
+
         assert_eq!(
             sources.parse::<File>().unwrap(),
             toml::from_str(&text).unwrap()
@@ -444,6 +470,7 @@ mod tests {
                 .and_then(|()| sources.parse::<File>())
                 .unwrap_err()
                 .to_string();
+
             assert!(
                 error.contains(name) && !error.contains('\n'),
                 "{name}: {error}"

@@ -67,6 +67,7 @@ pub(super) async fn permissions(
     let authorizer = &context.app.authorizer;
     let principal = &context.principal;
     let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
+
     let permissions = Permission::all().map(|permission| {
         // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
         let ignores_rules = is_hidden && !permission.writes();
@@ -76,6 +77,7 @@ pub(super) async fn permissions(
             BTreeSet::from([path.clone()])
         };
         let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
+
         PermissionBody {
             permission: permission.name().to_owned(),
             allowed: check.is_ok(),
@@ -83,6 +85,7 @@ pub(super) async fn permissions(
             requirements: check.map(Into::into).unwrap_or_default(),
         }
     });
+
     Ok(Json(PermissionsBody {
         permissions: permissions.collect(),
         path,
@@ -102,6 +105,7 @@ pub(super) async fn freeze(
             "give a `reason` of 3 to 500 characters",
         ));
     }
+
     let (permission, verb) = if on {
         (Permission::Freeze, "freeze")
     } else {
@@ -109,6 +113,7 @@ pub(super) async fn freeze(
     };
     app.authorize_change(&principal, permission, "freeze")
         .await?;
+
     let event = app
         .audit
         .record_event_intent(
@@ -117,6 +122,7 @@ pub(super) async fn freeze(
             format!("{verb} all actions: {reason}"),
         )
         .await;
+
     // Freezing must work on a full disk. Unfreezing needs the audit log.
     let event = if on { event.ok() } else { Some(event?) };
     let shared = app.clone();
@@ -130,6 +136,7 @@ pub(super) async fn freeze(
     if let Some(event) = event {
         app.audit.record_event_outcome(event, error.clone()).await;
     }
+
     if let Some(error) = error {
         tracing::error!(error, "cannot unfreeze actions");
         return Err(Problem::internal());

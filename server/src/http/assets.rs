@@ -47,6 +47,7 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     if path.ends_with(".br") || path.ends_with(".gz") {
         return None;
     }
+
     let original = Site::get(path)?;
     let etag = format!(
         "\"{}\"",
@@ -63,12 +64,14 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     {
         return Some((StatusCode::NOT_MODIFIED, cache_headers).into_response());
     }
+
     let accepted = headers
         .get(header::ACCEPT_ENCODING)
         .and_then(|value| value.to_str().ok());
     let (encoding, body) = compressed(path, accepted.unwrap_or_default()).unzip();
     let encoding = AppendHeaders(encoding.map(|name| (header::CONTENT_ENCODING, name)));
     let content_type = [(header::CONTENT_TYPE, original.metadata.mimetype())];
+
     Some(
         (
             cache_headers,
@@ -87,6 +90,7 @@ fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, 
             .split(',')
             .any(|item| item.split(';').next().map(str::trim) == Some(name))
     };
+
     let mut encodings = [("br", "br"), ("gzip", "gz")]
         .into_iter()
         .filter(|(name, _)| accepts(name));

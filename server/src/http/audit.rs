@@ -58,6 +58,7 @@ pub(super) async fn page(
             "`format` is only valid for /api/v1/audit/export",
         ));
     }
+
     let limit = parse_limit(query.limit, 100)?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
     let mut page = app
@@ -83,9 +84,11 @@ pub(super) async fn action(
             "the audit log has no action with this id",
         )
     };
+
     if id.len() > 64 {
         return Err(not_found());
     }
+
     let mut action = app
         .audit
         .action(&id)
@@ -97,10 +100,12 @@ pub(super) async fn action(
     {
         return Err(not_found());
     }
+
     action
         .lines
         .iter_mut()
         .for_each(|entry| redact(&app, &principal, entry));
+
     let cluster = action
         .lines
         .first()
@@ -110,6 +115,7 @@ pub(super) async fn action(
     action
         .snapshots
         .retain(|snapshot| visibility.can_see(&snapshot.path));
+
     for snapshot in &mut action.snapshots {
         if !visibility.can_see_data(&snapshot.path) {
             snapshot.data = Bytes::default();
@@ -141,6 +147,7 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
         )),
         value => Ok(value.filter(|text| !text.is_empty())),
     };
+
     let kinds: Vec<String> = text("kind", query.kind)?
         .iter()
         .flat_map(|kinds| kinds.split(','))
@@ -154,6 +161,7 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
             "`kind` must be one or more kinds of entries, for example release,requeue",
         ));
     }
+
     let outcome = text("outcome", query.outcome)?;
     let known = ["done", "refused", "unknown", "denied", Filter::OPEN_OUTCOME];
     if outcome
@@ -164,6 +172,7 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
             "`outcome` must be done, refused, unknown, denied or open",
         ));
     }
+
     Ok(Filter {
         after: query.after,
         subject,

@@ -51,6 +51,7 @@ mod tests {
         ] {
             assert_eq!(safe_file_name(name), expected, "{name:?}");
         }
+
         assert_eq!(
             safe_file_name(&format!("{}.json", "x".repeat(1_000))).len(),
             MAX_NAME_LENGTH

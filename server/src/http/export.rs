@@ -113,6 +113,7 @@ pub(super) async fn export(
         let detail = "exports must be started from the console's own site";
         return Err(Problem::new(RefusalCode::ForeignRequest, detail));
     }
+
     let path = parse_path(&query.path)?;
     let cluster = context.visible();
     let revision = cluster.revision();
@@ -126,6 +127,7 @@ pub(super) async fn export(
     if revision.record(&path).is_none() {
         return Err(no_node(&path));
     }
+
     let app = &context.app;
     let permit = app.exports.acquire(Some(()), MAX_EXPORTS).ok_or_else(|| {
         Problem::new(
@@ -133,12 +135,14 @@ pub(super) async fn export(
             "too many exports are running; try again when one has ended",
         )
     })?;
+
     let znodes = revision.descendants(&path) + 1;
     let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);
     let detail = format!(
         "{znodes} znodes{}",
         if with_acls { " with their ACLs" } else { "" }
     );
+
     let principal = &context.principal;
     let name = context.name();
     app.audit
@@ -152,6 +156,7 @@ pub(super) async fn export(
         .filter(char::is_ascii_alphanumeric)
         .collect();
     let file_name = format!("{name}{}-{time}.jsonl.gz", path.as_str().replace('/', "-"));
+
     let header = Header {
         format: FORMAT,
         cluster: name,
@@ -160,9 +165,11 @@ pub(super) async fn export(
         at,
         acl: with_acls,
     };
+
     let mut file = GzEncoder::new(Vec::new(), Compression::fast());
     // Writing to memory cannot fail.
     file.write_all(&json_line(&header)).ok();
+
     let export = Export {
         cluster,
         revision,
@@ -174,6 +181,7 @@ pub(super) async fn export(
         hash: Sha256::new(),
         _permit: permit,
     };
+
     Ok((
         file_headers("application/gzip", &file_name),
         Body::from_stream(chunks(export)),
@@ -188,6 +196,7 @@ fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
         };
         export.next_chunk().await.map(Some)
     });
+
     chunks.inspect_err(|error: &BoxError| {
         tracing::warn!(error = %error_chain(&**error), "an export was interrupted");
     })
@@ -208,6 +217,7 @@ impl Export {
                 self.file.write_all(&json_line(&end))?;
                 return Ok((self.file.finish()?, None));
             };
+
             self.next = self.revision.next_path(&self.top, &path);
             let line = json_line(&self.read_line(path).await?);
             self.file.write_all(&line)?;
@@ -215,6 +225,7 @@ impl Export {
             self.znodes += 1;
             size += line.len();
         }
+
         Ok((std::mem::take(self.file.get_mut()), Some(self)))
     }
 
@@ -229,6 +240,7 @@ impl Export {
             children_created,
             ..ExportedZnode::default()
         };
+
         let is_complete =
             usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
         if !record.readable {
@@ -247,6 +259,7 @@ impl Export {
                 Err(error) => return Err(error),
             }
         }
+
         if self.with_acls {
             match self.cluster.read_acl(&line.path).await {
                 Ok((acl, current)) => {
@@ -259,6 +272,7 @@ impl Export {
                 Err(error) => return Err(error),
             }
         }
+
         Ok(line)
     }
 }

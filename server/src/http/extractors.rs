@@ -79,15 +79,18 @@ impl FromRequestParts<App> for ClusterContext {
         struct Params {
             cluster: String,
         }
+
         let Path(Params { cluster }) = parts
             .extract::<Path<Params>>()
             .await
             .map_err(|_| Problem::bad_request("the cluster is missing from the path"))?;
+
         let unknown = || {
             let detail =
                 format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
             Problem::new(RefusalCode::UnknownCluster, detail)
         };
+
         let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
         let principal = Principal::from_request_parts(parts, app).await?;
         Ok(Self {
@@ -106,6 +109,7 @@ impl FromRequestParts<App> for ActionContext {
             cluster, principal, ..
         } = ClusterContext::from_request_parts(parts, app).await?;
         let actions = parts.extensions.get::<Arc<Actions>>();
+
         actions
             .and_then(|actions| actions.context(&cluster.config.name, principal))
             .ok_or_else(|| {
@@ -162,6 +166,7 @@ async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8
             break;
         }
     }
+
     (length <= max_bytes).then_some(read)
 }
 
@@ -176,6 +181,7 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
                 format!("the body exceeds {MAX_BYTES} bytes"),
             ));
         };
+
         match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
             Ok(Json(body)) => Ok(Self(body)),
             Err(JsonRejection::MissingJsonContentType(rejection)) => Err(Problem::new(

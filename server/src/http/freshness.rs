@@ -40,6 +40,7 @@ pub(super) async fn add_headers(
     else {
         return next.run(request).await;
     };
+
     let moment = Query::<Moment>::try_from_uri(request.uri()).ok();
 
     let started = Instant::now();
@@ -58,9 +59,11 @@ pub(super) async fn add_headers(
     {
         headers.insert(STATUS_HEADER, status);
     }
+
     if let Some(age_ms) = freshness.age_ms {
         headers.insert(AGE_HEADER, age_ms.into());
     }
+
     if let Some(scanned_at) = before.scanned_at.filter(|_| moment.is_none()) {
         headers.insert(
             SCAN_AGE_HEADER,
@@ -88,6 +91,7 @@ impl Observation {
             | ClusterStatus::Scanning
             | ClusterStatus::ReadOnly => None,
         };
+
         Self {
             status,
             since,
@@ -109,6 +113,7 @@ fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshn
         .stale_ms
         .filter(|_| after.status != ClusterStatus::ReadOnly);
     let age_ms = stale_ms.map(|stale_ms| stale_ms + elapsed.as_millis() as u64);
+
     Freshness {
         status: DataStatus::Mirror(status),
         age_ms,
@@ -138,6 +143,7 @@ mod tests {
             stale_ms,
             scanned_at: None,
         };
+
         for (before, after, status, age_ms) in [
             ((Live, 1, Some(300)), (Live, 1, Some(5)), Live, Some(320)),
             ((Live, 1, Some(300)), (Live, 2, Some(5)), Stale, Some(320)),

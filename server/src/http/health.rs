@@ -52,6 +52,7 @@ pub(super) async fn current_session(
             } else {
                 ""
             };
+
             format!(
                 "{} froze all actions: {}{unsaved}",
                 frozen.by, frozen.reason

@@ -94,6 +94,7 @@ pub(super) async fn contention(
             limit,
         })
     });
+
     let failed =
         |error: &dyn std::error::Error| Problem::log("cannot read the contention map", error);
     map.await

@@ -62,10 +62,12 @@ pub(super) async fn list(
                 .as_ref()
                 .is_none_or(|within| paths(record).any(|path| path.is_within(within)))
     });
+
     let has_more = records.len() > limit;
     records.truncate(limit);
     let next = records.last().filter(|_| has_more).map(|record| record.id);
     let items = with_actions(&context, records).await;
+
     Ok(Json(IncidentPage {
         open: u32::try_from(open).unwrap_or(u32::MAX),
         items,
@@ -88,6 +90,7 @@ pub(super) async fn get(
         )
             .into_response());
     }
+
     Ok(Json(incident).into_response())
 }
 
@@ -110,6 +113,7 @@ pub(super) async fn mute(
     app.audit
         .record_if_denied(principal, "mute", Some(cluster), path, allowed)
         .await?;
+
     let IncidentRecord {
         id: number,
         finding,
@@ -119,6 +123,7 @@ pub(super) async fn mute(
         let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
         return Err(Problem::bad_request(detail));
     }
+
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
     let subject = format!("incident {number} ({}, {})", finding.code, finding.about);
     let detail = match until {
@@ -171,6 +176,7 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
     if records.is_empty() {
         return Vec::new();
     }
+
     let cluster = Some(context.name().to_owned());
     let from = records.iter().map(|record| record.since).min();
     let to = records
@@ -191,6 +197,7 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
         .page(filter, MAX_ACTIONS)
         .await
         .map(|page| page.items);
+
     let entries = entries.unwrap_or_else(|error| {
         tracing::error!(
             error = error_chain(&error),
@@ -198,6 +205,7 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
         );
         Vec::new()
     });
+
     let visibility = context
         .app
         .authorizer
@@ -216,6 +224,7 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
             .as_ref()
             .is_none_or(|path| visibility.can_see(path))
     });
+
     records
         .into_iter()
         .map(|record| to_incident(record, &actions))
@@ -240,6 +249,7 @@ fn to_event(entry: &AuditEntry) -> Event {
         entry,
         entry.outcome.as_deref().unwrap_or("running"),
     ));
+
     Event {
         seq: entry.seq,
         at: entry.at,
@@ -260,6 +270,7 @@ fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
                 .as_ref()
                 .is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
     };
+
     let actions = actions.iter().filter(is_related).cloned().collect();
     let IncidentRecord {
         id,
@@ -277,6 +288,7 @@ fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
         sentence,
         ..
     } = finding;
+
     Incident {
         id,
         code,
@@ -311,6 +323,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
         json_name(severity),
         humantime::format_duration(duration),
     );
+
     if !incident.sessions.is_empty() {
         let sessions: Vec<String> = incident
             .sessions
@@ -319,10 +332,12 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
             .collect();
         text += &format!("- Affected sessions: {}\n", sessions.join(", "));
     }
+
     text.push_str("\n## Actions\n\n");
     if incident.actions.is_empty() {
         text.push_str("None with this console.\n");
     }
+
     for Event { at, path, note, .. } in &incident.actions {
         let location = path
             .as_ref()
@@ -334,6 +349,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
         ));
         text += &format!("- {at:#}: {note}\n");
     }
+
     text
 }
 
@@ -349,6 +365,7 @@ fn escape_markdown(text: &str) -> String {
             c => escaped.push(c),
         }
     }
+
     escaped
 }
 
@@ -364,6 +381,7 @@ mod tests {
         let entry = crate::audit::new_action(author, "id", kind);
         let outcome = Some("done".to_owned());
         let reason = Some("it *hung*".to_owned());
+
         to_event(&AuditEntry {
             at: Timestamp(at),
             path: path.map(str::to_owned),
@@ -393,6 +411,7 @@ mod tests {
             muted_until: None,
             announced: None,
         };
+
         let entries = [
             entry(50_000, Some("/locks/pay/a"), "revoke"),
             entry(70_000, Some("/locks/payroll"), "delete"),
@@ -401,6 +420,7 @@ mod tests {
             entry(200_000, Some("/locks/pay/b"), "release"),
         ];
         let incident = to_incident(record, &entries);
+
         assert_eq!(
             markdown("prod", &incident, Timestamp(0)),
             "# Incident 7: waiting long, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting.\n\n- Cluster: prod\n\

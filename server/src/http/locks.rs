@@ -37,6 +37,7 @@ pub(super) async fn list(
     if query.at.is_none() {
         cluster.request_sessions();
     }
+
     let revision = cluster.revision_at(query.at).await?;
     let positions = revision.lock_positions(&query.q, query.sort);
     let (page, next) = page(&positions, query.after.as_deref(), limit)?;
@@ -44,6 +45,7 @@ pub(super) async fn list(
     let locks = page
         .iter()
         .filter_map(|(_, path)| revision.lock(path, LISTED_MEMBERS));
+
     Ok(Json(Page {
         revision: revision.id(),
         total: positions.len() as u64,
@@ -70,6 +72,7 @@ pub(super) fn page<'a>(
                 .split(',')
                 .filter_map(|number| number.parse().ok())
                 .collect();
+
             let current_key = || {
                 positions
                     .iter()
@@ -80,6 +83,7 @@ pub(super) fn page<'a>(
             positions.partition_point(|position| *position <= last)
         }
     };
+
     let end = positions.len().min(start + limit);
     let next = positions[start..end]
         .last()
@@ -105,17 +109,20 @@ pub(super) async fn get(
 ) -> Result<Json<LockBody>, Problem> {
     let path = parse_path(&path)?;
     let no_lock = || Problem::new(RefusalCode::NoLock, cluster.explain_missing("lock", &path));
+
     // Don't query watches unless the path is a lock.
     cluster
         .revision_at(at)
         .await?
         .lock(&path, 0)
         .ok_or_else(no_lock)?;
+
     let revision = cluster
         .revision_for(&View::Lock { path: path.clone() }, at)
         .await?;
     let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
     let (remedies, cures) = revision.remedies(&path);
+
     Ok(Json(LockBody {
         because: Some(revision.lock_detection_reason(&path)),
         remedies: Some(remedies),
@@ -157,11 +164,13 @@ mod tests {
             let (first, next) = page(&rows, None, 2).unwrap();
             assert_eq!(first, &rows[..2]);
             assert_eq!(page(&rows, next.as_deref(), 2).unwrap(), (&rows[2..], None));
+
             let without = [rows[0].clone(), rows[2].clone(), rows[3].clone()];
             assert_eq!(
                 page(&without, next.as_deref(), 2).unwrap(),
                 (&rows[2..], None)
             );
+
             let path = rows[1].1.as_str();
             assert_eq!(
                 page(&rows, Some(path), 2).unwrap().0,
@@ -169,6 +178,7 @@ mod tests {
                 "a path is a cursor, too"
             );
         }
+
         assert!(page(&[], Some("nowhere"), 2).is_err());
     }
 }

@@ -109,12 +109,14 @@ fn create_session(
     if let Some(key) = previous.and_then(|previous| previous.session) {
         sessions.end(&key);
     }
+
     // The link with the key may be opened from another site, such as a log viewer.
     let same_site = if principal.mode == AuthMode::Key {
         "Lax"
     } else {
         "Strict"
     };
+
     Some((
         app.authenticator.cookies.set_session(&id, same_site, None),
         principal,
@@ -181,6 +183,7 @@ pub(super) async fn step_up(
         };
         return Err(Problem::bad_request(detail));
     }
+
     match app
         .authenticator
         .sign_in(&principal.name, Zeroizing::new(password), principal.address)
@@ -227,11 +230,13 @@ pub(super) async fn oidc_start(
     else {
         return Ok(redirect_to_login(&app, SignInError::Ended));
     };
+
     let back = back.unwrap_or_else(|| with_base_path(&app, "/"));
     if !is_local_path(&back) {
         let detail = "`back` must be a page of this console, for example /c/prod/locks";
         return Err(Problem::bad_request(detail));
     }
+
     Ok(
         match provider.start_login(back, step_up_subject, address).await {
             Ok(start) => {
@@ -257,9 +262,11 @@ pub(super) async fn oidc_callback(
         Err(error) => return Ok(reject_login(&app, address, &error).await),
     };
     record_login(&app, &principal).await;
+
     let Some((session, _)) = create_session(&app, &headers, principal) else {
         return Ok(redirect_to_login(&app, SignInError::Ended));
     };
+
     let expired = app.authenticator.cookies.set_oidc("", 0);
     let cookies = AppendHeaders([(header::SET_COOKIE, session), (header::SET_COOKIE, expired)]);
     Ok((cookies, Redirect::to(&back)).into_response())
@@ -280,6 +287,7 @@ pub(super) async fn oidc_backchannel(
     let Ok(Form(LogoutForm { logout_token })) = form else {
         return Err(Problem::bad_request("send a form with `logout_token`"));
     };
+
     let subject = provider
         .verify_logout_token(&logout_token)
         .await
@@ -297,11 +305,13 @@ pub(super) async fn oidc_backchannel(
                 _ => Problem::bad_request("the logout token is not valid"),
             }
         })?;
+
     let ended = app
         .authenticator
         .sessions
         .end_where(|principal| principal.subject == subject);
     tracing::info!(subject, ended, "the OpenID provider signed a user out");
+
     if ended > 0 {
         let detail = format!("the provider signed {subject} out of {ended} sessions");
         let author = Author::unauthenticated("the OpenID provider", address);
@@ -327,6 +337,7 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     app.audit
         .record_denial(author, "login", None, None, error.to_string())
         .await;
+
     let shown = match error {
         Error::Provider(_) => SignInError::Unreachable,
         Error::Busy => SignInError::Busy,
@@ -394,6 +405,7 @@ async fn end_own_sessions(
             )
             .await;
     }
+
     ended
 }
 
@@ -406,6 +418,7 @@ mod tests {
         for local in ["/", "/c/prod/locks?q=a%20b"] {
             assert!(is_local_path(local), "{local}");
         }
+
         for other in [
             "",
             "c",

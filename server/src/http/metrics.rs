@@ -71,6 +71,7 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
         metrics.stream_clients.clone(),
     );
     registry.register("actions", "Executed actions", metrics.actions.clone());
+
     for (name, help, counter) in [
         (
             "stream_frames",
@@ -110,6 +111,7 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     ] {
         registry.register(name, help, counter.clone());
     }
+
     let mut gauges = Gauges::default();
     let build = vec![
         ("version", VERSION.to_owned()),
@@ -119,6 +121,7 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     for cluster in app.visible_clusters(principal) {
         add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
     }
+
     registry.register_collector(Box::new(gauges));
     let mut text = String::new();
     encode(&mut text, &all)?;
@@ -129,9 +132,11 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
 fn register_process(registry: &mut Registry) -> Option<()> {
     /// `USER_HZ`, which is the same for all programs on Linux.
     const TICKS_PER_SECOND: f64 = 100.0;
+
     let read = |file: &str| std::fs::read_to_string(file).ok();
     let stat = read("/proc/self/stat")?;
     let status = read("/proc/self/status")?;
+
     // The numbers are those of proc(5). The second field may contain spaces.
     let field = |number: usize| {
         stat.rsplit_once(')')?
@@ -141,6 +146,7 @@ fn register_process(registry: &mut Registry) -> Option<()> {
             .parse::<f64>()
             .ok()
     };
+
     let after = |text: &str, key: &str| {
         text.split_once(key)?
             .1
@@ -149,6 +155,7 @@ fn register_process(registry: &mut Registry) -> Option<()> {
             .parse::<f64>()
             .ok()
     };
+
     let cpu = ConstCounter::new((field(14)? + field(15)?) / TICKS_PER_SECOND);
     registry.register("process_cpu_seconds", "User and system time", cpu);
     let start = after(&read("/proc/stat")?, "btime")? + field(22)? / TICKS_PER_SECOND;
@@ -167,6 +174,7 @@ fn register_process(registry: &mut Registry) -> Option<()> {
     ] {
         registry.register(name, help, ConstGauge::new(value));
     }
+
     Some(())
 }
 
@@ -179,6 +187,7 @@ fn to_prometheus_format(text: &str) -> String {
                 .to_owned(),
         )
     };
+
     let counters: BTreeSet<String> = text.lines().filter_map(counter).collect();
     let convert = |line: &str| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
         ["#", "UNIT" | "EOF", ..] => String::new(),
@@ -226,6 +235,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     let stats = cluster.stats();
     let revision = cluster.revision();
     let now = clock::now();
+
     let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
         let cluster = ("cluster", revision.info().name.as_str());
         let labels = std::iter::once(&cluster)
@@ -233,6 +243,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             .map(|(key, value)| (*key, (*value).to_owned()));
         gauges.add(name, help, labels.collect(), value);
     };
+
     let seconds = |millis: u64| millis as f64 / 1_000.0;
     let age = |since: Timestamp| seconds(since.millis_until(now));
     add("znodes", "Znodes in the mirror", &[], stats.znodes as f64);
@@ -248,6 +259,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         &[],
         stats.revision.0 as f64,
     );
+
     if let Some(millis) = stats.stale_ms {
         add(
             "stale_seconds",
@@ -256,6 +268,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             seconds(millis),
         );
     }
+
     if let Some(millis) = stats.scan_ms {
         add(
             "scan_seconds",
@@ -276,12 +289,14 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             f64::from(*count),
         );
     }
+
     add(
         "waiters",
         "Clients that wait for a lock",
         &[],
         f64::from(statistics.waiters),
     );
+
     let longest = statistics.waiting_since.map_or(0.0, age);
     add(
         "lock_longest_wait_seconds",
@@ -296,6 +311,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         &[],
         statistics.items as f64,
     );
+
     let deadlocks = revision
         .deadlocks()
         .iter()
@@ -314,6 +330,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             .entry((&finding.code, finding.severity))
             .or_insert(0_u32) += 1;
     }
+
     for ((code, severity), count) in findings {
         let severity = json_name(&severity);
         let labels = [("code", code.as_str()), ("severity", severity.as_str())];
@@ -324,6 +341,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             f64::from(count),
         );
     }
+
     let incidents = cluster.incidents();
     let open = incidents
         .iter()
@@ -339,11 +357,13 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     if paths.is_empty() {
         return;
     }
+
     let mut locks = revision.lock_positions("", LockSort::Blocked);
     let mut queues = revision.queue_positions("", QueueSort::Oldest);
     for positions in [&mut locks, &mut queues] {
         positions.retain(|(_, path)| paths.iter().any(|pattern| pattern.matches(path)));
     }
+
     let left_out = locks.len().saturating_sub(MAX_PATHS) + queues.len().saturating_sub(MAX_PATHS);
     add(
         "series_left_out",
@@ -351,6 +371,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         &[],
         left_out as f64,
     );
+
     for lock in locks
         .iter()
         .take(MAX_PATHS)
@@ -363,6 +384,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             &labels,
             f64::from(lock.blocked),
         );
+
         let held = lock.held_since.map_or(0.0, age);
         add(
             "lock_held_seconds",
@@ -371,6 +393,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             held,
         );
     }
+
     for queue in queues
         .iter()
         .take(MAX_PATHS)
@@ -383,6 +406,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             &labels,
             f64::from(queue.depth),
         );
+
         let oldest = queue.oldest.map_or(0.0, age);
         add(
             "queue_oldest_seconds",
@@ -404,6 +428,7 @@ mod tests {
         let mut gauges = Gauges::default();
         gauges.add("depth", "Items", vec![("path", "/a\"b".to_owned())], 2.5);
         registry.register_collector(Box::new(gauges));
+
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
         assert_eq!(

@@ -43,6 +43,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         tracing::error!("a request has no client address");
         return Problem::internal().into_response();
     };
+
     let peer = peer.ip().to_canonical();
     let listen = &app.config.listen;
     let authenticator = &app.authenticator;
@@ -56,13 +57,16 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
             "this console has no TLS certificate and can only be reached through its proxy";
         return Problem::new(RefusalCode::ForeignRequest, detail).into_response();
     }
+
     let headers = request.headers();
     let address = authenticator.client_address(headers, peer);
+
     let principal = authenticator
         .authenticate(headers, peer)
         .and_then(|principal| {
             principal.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first"))
         });
+
     request
         .extensions_mut()
         .insert(RequestIdentity { address, principal });
@@ -87,6 +91,7 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
+
     // Downloads have a stricter policy, and static files can be cached.
     let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
     headers
@@ -95,6 +100,7 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
     headers
         .entry(header::CACHE_CONTROL)
         .or_insert(HeaderValue::from_static("no-store"));
+
     if app.config.listen.has_certificate() {
         headers.insert(
             header::STRICT_TRANSPORT_SECURITY,
@@ -135,13 +141,16 @@ fn check_request(
     {
         return foreign_host("the request names two different hosts");
     }
+
     if allowed_hosts.is_some_and(|allowed| !is_own_host(allowed, host)) {
         return foreign_host("unknown Host; add it to `allowed_hosts` in the configuration");
     }
+
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
         single_header(headers, header::ORIGIN)
             .is_some_and(|origin| is_same_origin(origin, host, uses_tls))
     });
+
     // No other site can make a browser send a token.
     let has_token =
         headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
@@ -154,11 +163,13 @@ fn check_request(
             ),
         };
     }
+
     // Requests of the OpenID provider are authenticated by the signature of their token.
     let is_provider = request.uri().path() == BACK_CHANNEL_PATH;
     if is_provider || matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(());
     }
+
     let is_own_site = headers
         .contains_key("sec-fetch-site")
         .then(|| single_header(headers, "sec-fetch-site") == Some("same-origin"));
@@ -169,6 +180,7 @@ fn check_request(
     if single_header(headers, api::CSRF_HEADER) != Some("1") {
         return foreign("changes need the header `X-Zooscope: 1`");
     }
+
     Ok(())
 }
 
@@ -224,6 +236,7 @@ mod tests {
         ] {
             assert!(check(&[("host", host)]).is_ok(), "{host}");
         }
+
         for host in [
             "evil.example",
             "127.0.0.1.evil.example",
@@ -257,16 +270,19 @@ mod tests {
                 "{host}"
             );
         }
+
         let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
         assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");
         assert!(check(&[]).is_err());
         assert!(check(&[("host", "localhost"), ("host", "localhost")]).is_err());
+
         let absolute = |uri: &str| {
             let request = axum::http::Request::builder()
                 .uri(uri)
                 .header("host", "localhost:9180");
             check_request(Some(&allowed), false, &request.body(Body::empty()).unwrap())
         };
+
         assert!(absolute("http://localhost:9180/api/v1/clusters").is_ok());
         assert!(absolute("http://evil.example/api/v1/clusters").is_err());
         assert!(
@@ -291,6 +307,7 @@ mod tests {
             Some("cross-site"),
             Some("none"),
         ];
+
         let origins = [
             None,
             Some("http://localhost:9180"),
@@ -300,6 +317,7 @@ mod tests {
             Some("http://evil.example"),
             Some("null"),
         ];
+
         for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"] {
             for (site, origin) in sites
                 .iter()
@@ -310,6 +328,7 @@ mod tests {
                     headers.extend(site.map(|site| ("sec-fetch-site", site)));
                     headers.extend(origin.map(|origin| ("origin", origin)));
                     headers.extend(csrf.map(|value| ("x-zooscope", value)));
+
                     let own_site = "same-origin";
                     let own_origin = "http://localhost:9180";
                     let is_known = site.is_some() || origin.is_some();
@@ -320,9 +339,11 @@ mod tests {
                 }
             }
         }
+
         let own = ("origin", "http://localhost:9180");
         let other = ("origin", "http://evil.example");
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));
+
         let own = ("sec-fetch-site", "same-origin");
         let other = ("sec-fetch-site", "cross-site");
         assert!(!accepts("POST", &[HOST, own, other, CSRF]));

@@ -24,6 +24,7 @@ pub(super) async fn require_key(
     if app.authenticator.mode != AuthMode::Key || matches!(path, "/healthz" | "/readyz") {
         return next.run(request).await;
     }
+
     let key = request
         .uri()
         .query()
@@ -38,6 +39,7 @@ pub(super) async fn require_key(
         (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
         (Err(_), None) => None,
     };
+
     response.unwrap_or_else(|| {
         if accepts(headers, "text/html") {
             (StatusCode::UNAUTHORIZED, KEY_NEEDED).into_response()

@@ -148,6 +148,7 @@ impl Route {
         let names = path
             .split('/')
             .filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+
         let in_path = |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
         let mut parameters: Vec<Value> = names.map(in_path).collect();
         if *method != "get" {
@@ -155,6 +156,7 @@ impl Route {
             parameters
                 .push(json!({"name": api::CSRF_HEADER, "in": "header", "required": true, "schema": schema}));
         }
+
         let name = path
             .trim_start_matches("/clusters/{cluster}")
             .replace(['/', '-', '.'], "_");
@@ -176,6 +178,7 @@ impl Route {
             operation.add_freshness_headers();
         }
         operation.fields["parameters"] = operation.parameters.into();
+
         operation.fields
     }
 }
@@ -188,9 +191,11 @@ pub(super) fn document(app: &App, protected: &Routes, public: &Routes) -> Value 
     for route in protected.routes.iter().chain(&public.routes) {
         paths[route.path][route.method] = route.operation(&mut schemas);
     }
+
     for route in &public.routes {
         paths[route.path][route.method]["security"] = json!([]);
     }
+
     json!({
         "openapi": "3.1.0",
         "info": {"title": "Zooscope", "version": VERSION},

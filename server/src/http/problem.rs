@@ -144,6 +144,7 @@ impl IntoResponse for Problem {
             code: self.refusal.code,
             plan: self.plan,
         };
+
         (
             status,
             [(header::CONTENT_TYPE, "application/problem+json")],

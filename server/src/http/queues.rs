@@ -22,6 +22,7 @@ pub(super) async fn list(
     let (page, next) = page(&positions, query.after.as_deref(), limit)?;
     let now = query.at.unwrap_or_else(clock::now);
     let queues = page.iter().filter_map(|(_, path)| revision.queue(path));
+
     Ok(Json(Page {
         revision: revision.id(),
         total: positions.len() as u64,
@@ -40,6 +41,7 @@ pub(super) async fn get(
         .queue(&path)
         .ok_or_else(|| no_queue(&cluster, &path))?;
     let because = Some(revision.queue_detection_reason(&path));
+
     Ok(Json(QueueBody {
         because,
         ..QueueBody::at(queue, clock::now())
@@ -65,9 +67,11 @@ pub(super) async fn items(
     let queue = revision
         .queue(&path)
         .ok_or_else(|| no_queue(&cluster, &path))?;
+
     let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
     let has_more = items.len() > limit;
     items.truncate(limit);
+
     let now = clock::now();
     Ok(Json(Page {
         revision: revision.id(),

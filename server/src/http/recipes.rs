@@ -25,6 +25,7 @@ fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
         let visibility = app.authorizer.visibility(principal, &cluster.config.name);
         declared.retain(|declaration| visibility.can_see_declaration(declaration));
     }
+
     let mut kept = app.recipes.saved_names();
     kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
     RecipesBody {
@@ -45,8 +46,10 @@ pub(super) async fn try_out(
         None,
         context.name(),
     )?;
+
     let (declared, toml) = validate(declaration)?;
     let revision = context.visible().revision();
+
     // Searching a large tree takes a while, and must not delay other requests.
     let trial = tokio::task::spawn_blocking(move || revision.trial(declared, toml));
     trial
@@ -113,6 +116,7 @@ async fn change(
         .audit
         .record_event_intent(principal, "recipe", detail)
         .await?;
+
     let own = app.clone();
     let changed = tokio::task::spawn_blocking(move || change(&own))
         .await
@@ -133,6 +137,7 @@ async fn change(
         ChangeError::Configured => Problem::new(RefusalCode::NotAllowed, error.to_string()),
         ChangeError::File(error) => internal_error(&error),
     })?;
+
     Ok(Json(recipes_body(&app, principal)))
 }
 

@@ -40,6 +40,7 @@ pub(super) async fn search(
             "`q` must have at most {MAX_QUERY_BYTES} bytes"
         )));
     }
+
     let searches = &context.app.searches;
     let all = searches.acquire(Some(String::new()), MAX_SEARCHES);
     let signed_in = context.principal.mode != AuthMode::None;
@@ -47,19 +48,23 @@ pub(super) async fn search(
         signed_in.then(|| context.principal.subject.clone()),
         MAX_SEARCHES_PER_USER,
     );
+
     let permits = all.zip(own).ok_or_else(|| {
         Problem::new(
             RefusalCode::Busy,
             "too many searches are running; try again in a moment",
         )
     })?;
+
     let cluster = context.visible();
     let runtime = Handle::current();
+
     // The search continues if the request is dropped. The server waits for it when it stops.
     let search = context.app.tasks.spawn_blocking(move || {
         let _permits = permits;
         let query = SearchQuery::parse(&parameters.q)
             .map_err(|error| Problem::bad_request(error.to_string()))?;
+
         let read_data = |path: &ZnodePath| {
             let read = parameters
                 .all_data
@@ -67,6 +72,7 @@ pub(super) async fn search(
             // The page counts znodes that could not be read.
             read.ok().map(|(data, _)| data)
         };
+
         let revision = cluster.revision();
         let deadline = Instant::now() + MAX_SEARCH_TIME;
         Ok(Json(revision.search(
@@ -77,6 +83,7 @@ pub(super) async fn search(
             read_data,
         )))
     });
+
     search
         .await
         .map_err(|error| Problem::log("a search crashed", &error))?

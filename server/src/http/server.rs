@@ -49,10 +49,12 @@ pub async fn serve(
 ) {
     let tasks = TaskTracker::new();
     raise_file_limit();
+
     #[cfg(target_os = "linux")]
     if let Err(error) = limit_stalls(&listener) {
         tracing::warn!(%error, "cannot set a timeout for clients that stop reading");
     }
+
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         let Ok((mut stream, peer)) = accepted else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
@@ -65,12 +67,14 @@ pub async fn serve(
             }
             continue;
         };
+
         let tls = tls.clone();
         let router = router.clone();
         let stop = stop.clone();
         tasks.spawn(async move {
             let _permit = permit;
             stream.set_nodelay(true).ok();
+
             match tls {
                 None => serve_connection(stream, peer, router, stop).await,
                 Some(tls) => {
@@ -84,6 +88,7 @@ pub async fn serve(
         });
     }
     tasks.close();
+
     tasks.wait().await;
 }
 
@@ -98,6 +103,7 @@ async fn serve_connection(
         request.extensions_mut().insert(ConnectInfo(peer));
         router.clone().oneshot(request)
     });
+
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
@@ -106,6 +112,7 @@ async fn serve_connection(
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();
     let mut connection = std::pin::pin!(connection);
+
     // Errors only concern this client, and end its connection.
     if stop
         .run_until_cancelled(connection.as_mut())
@@ -161,6 +168,7 @@ fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
 /// Each connection needs a file descriptor, and the default limit is often 1,024.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
     let maximum = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(
         Resource::Nofile,
@@ -193,14 +201,17 @@ mod tests {
             admit("::ffff:192.0.2.1").is_none(),
             "the same address, seen on an IPv6 socket"
         );
+
         let others = ["192.0.2.2", "2001:db8::1"].map(admit);
         assert!(others.iter().all(Option::is_some));
         assert!(admit("2001:db8::ffff:1").is_none(), "the same /64");
         assert!(admit("2001:db8:0:1::1").is_some());
+
         drop(first);
         assert!(admit("192.0.2.1").is_some());
         let exempt = ["10.0.0.1", "10.0.0.1", "::1", "127.0.0.1"].map(admit);
         assert!(exempt.iter().all(Option::is_some));
+
         assert!(
             admit("127.0.0.1").is_none(),
             "the total counts for every address"

@@ -38,6 +38,7 @@ pub(super) async fn list(
         Content::Sessions(list) => list.rows,
         _ => Vec::new(),
     };
+
     let now = at.unwrap_or_else(clock::now);
     Ok(Json(
         sessions
@@ -67,12 +68,14 @@ pub(super) async fn get(
         Content::Session(detail) => detail,
         _ => SessionDetail::default(),
     };
+
     let unknown = || {
         let detail = format!(
             "no session {session} owns an ephemeral znode or is known to a server; it may have ended"
         );
         Problem::new(RefusalCode::NotFound, detail)
     };
+
     ClientSessionDetail::at(detail, at.unwrap_or_else(clock::now))
         .map(Json)
         .ok_or_else(unknown)
@@ -84,6 +87,7 @@ pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionS
         query: String::new(),
         limit: 1,
     };
+
     Ok(Json(
         cluster
             .revision_for(&view, None)

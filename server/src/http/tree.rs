@@ -39,6 +39,7 @@ pub(super) async fn node(
             format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
         return Err(Problem::bad_request(detail));
     }
+
     let mut node = read_node(&cluster, &path).await?;
     node.truncated |= node.data.0.len() > bytes;
     node.data.0.truncate(bytes);
@@ -59,10 +60,12 @@ pub(super) async fn data(
     if !node.readable {
         return Err(Error::NoAuth.into());
     }
+
     if node.truncated {
         // The read failed, and the mirror has only the start of the data. A second one succeeds or tells why.
         (node.data.0, node.stat) = cluster.read_data(&path).await?;
     }
+
     let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
     if headers
         .get(header::IF_NONE_MATCH)
@@ -89,6 +92,7 @@ pub(super) async fn values(
     if !exists && values.is_empty() {
         return Err(no_node(&path));
     }
+
     let value = |Record { stat, data, .. }| ZnodeValue {
         version: stat.version,
         mzxid: stat.mzxid,
@@ -96,6 +100,7 @@ pub(super) async fn values(
         complete: usize::try_from(stat.data_length).is_ok_and(|length| length == data.len()),
         data: Bytes(data.to_vec()),
     };
+
     Ok(Json(
         values.into_iter().take(MAX_VALUES).map(value).collect(),
     ))
@@ -148,6 +153,7 @@ pub(super) async fn children(
         values,
         ..ChildRange::first(path, limit)
     };
+
     let revision = cluster.revision();
     let found = revision
         .children_after(&range, after.as_deref())
@@ -158,6 +164,7 @@ pub(super) async fn children(
         rows: items,
         next,
     } = found;
+
     Ok(Json(ChildrenBody {
         page: Page {
             revision: revision.id(),

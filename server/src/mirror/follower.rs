@@ -113,6 +113,7 @@ impl Follower {
             SessionHandle::open(&self.cluster.mirror_access, self.cluster.session_timeout).await?;
         let disconnected = session.disconnected();
         retry_throttled(|| catch_up(&session)).await?;
+
         let first_zxid = session.last_zxid();
         let root = ZnodePath::root();
         retry_throttled(|| session.data(&root)).await?;
@@ -130,6 +131,7 @@ impl Follower {
             }
             Err(cause) => Some(cause),
         };
+
         let (health_sender, health) = watch::channel(Health::Healthy);
         tasks.push(spawn(probe_health(session.clone(), health_sender)));
         tasks.push(spawn({
@@ -141,6 +143,7 @@ impl Follower {
         info!(cluster = self.cluster.name, session = %session.id(), version, ?fallback, "connected to ZooKeeper");
         self.writer.info.server_version = version;
         self.writer.set_reader(Some(reader.clone()));
+
         Ok(ActiveSession {
             reader,
             fallback,
@@ -195,6 +198,7 @@ impl Follower {
                     .await;
                 self.disconnected_since = Some(Instant::now());
                 self.last_zxid = active.reader.session.last_zxid();
+
                 error
             }
             Err(error) => error,
@@ -203,11 +207,13 @@ impl Follower {
         self.warn("lost the connection to ZooKeeper", &error);
         let (status, cause) = self.describe_error(&error);
         self.writer.set_status(status, Some(cause));
+
         // Sessions may have other clients when the connection is back.
         self.writer.publish_session_report(Arc::default());
 
         let connection = active.reader.session.connection_state();
         drop(active);
+
         if connection != ConnectionState::Disconnected {
             // The server refused a request, and may do so again.
             tokio::time::sleep(MIN_RECONNECT_PAUSE).await;
@@ -231,6 +237,7 @@ impl Follower {
         let mut reported_at = started;
         let failed_scans = self.failed_scans;
         self.failed_scans += 1;
+
         let (tree, private_parents) =
             scan(&active.reader, failed_scans, &before, |znodes, expected| {
                 if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
@@ -245,6 +252,7 @@ impl Follower {
         if let Some(since) = self.disconnected_since.take() {
             self.report_gap(active, &before, &tree, since);
         }
+
         let znodes = tree.len();
         self.has_tree = true;
         self.last_warning = None;
@@ -279,6 +287,7 @@ impl Follower {
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
         let from = self.last_zxid;
         let to = active.first_zxid;
+
         // After an election, only the leader reports the new epoch until its first transaction.
         let is_transaction = from.0 as u32 != 0;
         if has_quorum
@@ -288,12 +297,14 @@ impl Follower {
             note.push_str(&format!(
                 "; ZooKeeper went back to an earlier state, from zxid {from} to {to}"
             ));
+
             self.writer.info.rollback = Some(Rollback {
                 at: clock::now(),
                 from,
                 to,
             });
         }
+
         self.writer
             .mirror
             .journal()
@@ -363,6 +374,7 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                 mirror
                     .journal()
                     .record_change(kind, path.clone(), zxid, previous_zxid);
+
                 // The parent's stat changes with its children.
                 if kind != EventKind::DataChanged
                     && let Some(parent) = path.parent()
@@ -370,6 +382,7 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                     reader.child_events.record(parent.clone(), previous_zxid);
                     dirty.mark(parent);
                 }
+
                 dirty.mark(path);
             }
             WatchEvent::InvalidPath(path) => {

@@ -92,6 +92,7 @@ impl Journal {
             .range(start..)
             .filter(|event| matches_path(event, path) && is_visible(event));
         let events = matching.take(limit).cloned().collect();
+
         JournalPage {
             events,
             dropped: (oldest - 1).saturating_sub(after),
@@ -113,6 +114,7 @@ impl Journal {
             .filter(|event| matches_path(event, path) && is_visible(event));
         let mut events: Vec<Event> = matching.take(limit as usize).cloned().collect();
         events.reverse();
+
         view::Journal {
             limit,
             dropped: all.front().map_or(0, |event| event.seq - 1),
@@ -141,6 +143,7 @@ mod tests {
             let path = ZnodePath::parse(&format!("/q/{n}")).unwrap();
             journal.record_change(EventKind::Created, path, None, Zxid::default());
         }
+
         let page = journal.page(0, None, 10, |_| true);
         assert_eq!(
             page.events
@@ -153,6 +156,7 @@ mod tests {
         assert_eq!(journal.page(3, None, 10, |_| true).dropped, 0);
         assert_eq!(journal.page(1, None, 1, |_| true).dropped, 1);
         assert_eq!(journal.page(u64::MAX, None, 1, |_| true).dropped, 0);
+
         let one = ZnodePath::parse("/q/4").unwrap();
         assert_eq!(journal.latest(Some(&one), 10, |_| true).events.len(), 1);
         assert_eq!(

@@ -36,10 +36,12 @@ impl ChildEvents {
         let Some(mut events) = all.remove(directory) else {
             return 0;
         };
+
         let later = events.split_off(&to);
         if !later.is_empty() {
             all.insert(directory.clone(), later);
         }
+
         events
             .range(from..)
             .fold(0, |sum, (_, count)| sum.wrapping_add(*count))
@@ -139,6 +141,7 @@ impl Listings {
                     now,
                 );
             }
+
             if current.pzxid != after.pzxid {
                 self.observe(events, &path, Some(after), current);
             }
@@ -218,6 +221,7 @@ mod tests {
             pzxid: Zxid(pzxid),
             ..Stat::default()
         };
+
         let mut tree = Tree::default();
         tree.put(
             &directory(),
@@ -226,6 +230,7 @@ mod tests {
                 ..Record::default()
             },
         );
+
         let events = ChildEvents::default();
         previous_zxids
             .iter()
@@ -247,6 +252,7 @@ mod tests {
             is_listed(&[9, 10]),
             "the older stat includes the first event"
         );
+
         assert!(
             is_listed(&[10, 20]),
             "the newer stat does not include the second event"
@@ -267,6 +273,7 @@ mod tests {
             },
             now,
         );
+
         listings.request(
             directory(),
             Reason {

@@ -57,6 +57,7 @@ impl Poller {
     ) -> Result<std::convert::Infallible, Error> {
         let mut passes = clock::ticks(TREE_INTERVAL);
         passes.reset();
+
         loop {
             passes.tick().await;
 
@@ -64,6 +65,7 @@ impl Poller {
             let started = clock::now();
             let root = ZnodePath::root();
             let mut cursor = Some(root.clone());
+
             let next = |tree: &Tree| {
                 let path = cursor.take()?;
                 cursor = tree.next_path(&root, &path);
@@ -111,6 +113,7 @@ impl Poller {
             let Some(znode) = tree.get(&path) else {
                 continue;
             };
+
             let read = self.cheapest_read(path, znode);
             let data_bytes = if matches!(read, Read::Data(_)) {
                 znode.stat().data_length
@@ -121,8 +124,10 @@ impl Poller {
                 *left_over = Some(read.into_path());
                 break;
             }
+
             reads.push(read);
         }
+
         reads
     }
 

@@ -61,6 +61,7 @@ impl Reader {
         } else {
             limits.max_single_reads()
         };
+
         Self {
             session,
             dirty: DirtyPaths::default(),
@@ -150,6 +151,7 @@ impl Reader {
             .acquire_many(permits)
             .await
             .map_err(|_| Error::NoAnswer)?;
+
         let due = self.throttle.lock().due();
         if let Some(due) = due {
             tokio::time::sleep_until(due.into()).await;
@@ -170,6 +172,7 @@ impl Reader {
                     .store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
             })
         };
+
         let answer = retry_throttled(attempt).await;
         let bytes = answer.as_ref().map_or(0, size);
         self.throttle
@@ -197,6 +200,7 @@ impl Reader {
                 znodes.push((path, record));
             }
         }
+
         Ok(znodes)
     }
 
@@ -227,6 +231,7 @@ impl Reader {
                     .map(|names| (names, None))
             }
         };
+
         let (names, watch) = match self.send(1, request, |(names, _)| names_bytes(names)).await {
             Ok((names, watch)) => (Some(names), watch),
             Err(Error::NoNode | Error::NoAuth) => (None, None),
@@ -301,6 +306,7 @@ impl Reader {
                 }
             }
         }
+
         Ok(Some(Record::private(path, None, clock::now())))
     }
 }
@@ -311,6 +317,7 @@ where
     F: Future<Output = Result<T, Error>>,
 {
     const MAX_PAUSE: Duration = Duration::from_millis(400);
+
     let mut pause = Duration::from_millis(25);
     loop {
         match request().await {
@@ -350,6 +357,7 @@ impl DirtyPaths {
                 "the tree changes faster than the console may read it".to_owned(),
             ));
         }
+
         if self.incomplete.borrow().is_none() {
             queue.paths.insert(path);
             queue.since.get_or_insert_with(Instant::now);
@@ -412,6 +420,7 @@ pub(super) async fn scan(
     let mut private_parents = BTreeSet::new();
     let mut pending = PendingReads::default();
     pending.znodes.push_back(tree.root());
+
     let mut in_flight = FuturesOrdered::new();
     let mut known = 1;
     loop {
@@ -422,6 +431,7 @@ pub(super) async fn scan(
             let batch = reader.sizer.lock().new_batch(batch_bytes);
             let (reads, purposes) = pending.fill(batch, &tree);
             let reader = reader.clone();
+
             // Spawned, so that it continues while the previous answer is processed. It ends when the scan is dropped.
             let (task, answer) = async move {
                 let results = reader.read(&reads).await;
@@ -431,10 +441,12 @@ pub(super) async fn scan(
             tokio::spawn(task);
             in_flight.push_back(answer);
         }
+
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.throttle.lock().stop_counting();
             return Ok((tree.finish(), private_parents));
         };
+
         for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
             let path = read.into_path();
             match (purpose, result) {
@@ -462,6 +474,7 @@ pub(super) async fn scan(
                                 record.stat.ctime,
                             );
                         }
+
                         private_parents.extend(path.parent());
 
                         // It cannot be listed, but events may have shown readable children.
@@ -485,6 +498,7 @@ pub(super) async fn scan(
                 },
             }
         }
+
         progress(tree.count(), known);
     }
 }
@@ -520,10 +534,12 @@ impl PendingReads {
             if !batch.try_add_data(&path) {
                 return (reads, purposes);
             }
+
             self.znodes.pop_front();
             reads.push(Read::Data(path));
             purposes.push(ReadPurpose::Data(slot));
         }
+
         while let Some((open, path, _)) = self
             .listings
             .pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
@@ -531,6 +547,7 @@ impl PendingReads {
             reads.push(Read::Children(path));
             purposes.push(ReadPurpose::Children(open));
         }
+
         (reads, purposes)
     }
 }
@@ -570,6 +587,7 @@ impl BatchSizer {
             data_bytes,
             max_reads,
         } = *self;
+
         Batch {
             data_bytes,
             max_reads,
@@ -597,6 +615,7 @@ impl BatchSizer {
                 znodes += 1;
             }
         }
+
         if let Some(mean) = bytes.checked_div(znodes) {
             // Raise the estimate at once, and lower it slowly.
             self.data_bytes = if mean > self.data_bytes {

@@ -95,6 +95,7 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         state: Arc::new(state),
         revisions,
     };
+
     (
         Writer {
             mirror: mirror.clone(),
@@ -194,6 +195,7 @@ impl Mirror {
             ),
             Err(error) => return Err(error),
         };
+
         let path = path.clone();
         Ok(Node {
             path,
@@ -213,6 +215,7 @@ impl Mirror {
         if has_data(&self.current()) {
             reader.dirty.mark(path.clone());
         }
+
         let revision = self
             .wait_for(Duration::from_secs(1), |revision| !has_data(revision))
             .await;
@@ -268,6 +271,7 @@ impl Mirror {
         let Some(next) = next(&newest).map(Arc::new) else {
             return newest;
         };
+
         self.state.revisions.send_replace(next.clone());
         if let Some(recorder) = self.state.recorder.get() {
             recorder.try_send(next.clone()).ok();
@@ -293,6 +297,7 @@ impl Writer {
         if self.info.status == status && self.info.error == error {
             return;
         }
+
         if self.info.status != status {
             self.info.since = clock::now();
             let note = match &error {
@@ -301,6 +306,7 @@ impl Writer {
             };
             self.mirror.journal().record(EventKind::Status, None, note);
         }
+
         self.info.status = status;
         self.info.error = error;
         self.publish();
@@ -316,13 +322,16 @@ impl Writer {
         if self.packing.is_due(self.tree.len()) {
             self.tree = self.tree.repacked();
         }
+
         let tree = self.tree.clone();
         let info = self.info.clone();
         let before = self.mirror.current();
+
         // The first scan replaces no values, and its difference would list every znode.
         if before.info.status != ClusterStatus::Scanning {
             self.mirror.state.values.record(&before.tree, &tree);
         }
+
         let published = self
             .mirror
             .publish(|newest| Some(newest.next(tree, info, clock::now())));
@@ -391,6 +400,7 @@ mod tests {
         let config = Config::load_for_reading(&flags).unwrap();
         let (mut writer, mirror) = create(&config.clusters[0], &config.limits, config.thresholds);
         let path = ZnodePath::parse("/a").unwrap();
+
         for (version, status) in (0..).zip([
             ClusterStatus::Scanning,
             ClusterStatus::Live,
@@ -409,8 +419,10 @@ mod tests {
                 },
             );
             writer.info.status = status;
+
             writer.publish();
         }
+
         let versions: Vec<_> = mirror
             .values()
             .get(&path)
@@ -427,6 +439,7 @@ mod tests {
             10, 1, 400_000, 100_000, 99_999, 99_999, 30_000, 24_999, 24_998, 6_000, 1,
         ]
         .map(|znodes| packing.is_due(znodes));
+
         assert_eq!(
             due,
             [

@@ -67,6 +67,7 @@ impl ReadLimits {
         if self.requests_per_second >= Self::UNLIMITED {
             return max;
         }
+
         let min = if self.adaptive {
             Self::MIN_ADAPTIVE_BATCH_BYTES
         } else {
@@ -155,6 +156,7 @@ impl Throttle {
         self.bytes_since_probe = 0;
         let idle = self.idle_latency.map_or(latency, |idle| idle.min(latency));
         self.idle_latency = Some(idle);
+
         let is_slow = latency > idle.mul_f64(Self::SLOW_PROBE_FACTOR) + Self::SLOW_PROBE_MARGIN;
         let step = if is_slow {
             Self::LOAD_INCREASE
@@ -174,11 +176,13 @@ impl Throttle {
         let Some(count) = count else {
             return self.stop_counting();
         };
+
         let (min, max) = Self::COUNT_INTERVALS;
         let doubled = self
             .last_count
             .map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
         self.count_due = Some(now + doubled.clamp(min, max));
+
         self.is_only_client = self
             .last_count
             .replace((now, count))
@@ -210,12 +214,14 @@ impl Throttle {
         } = self.limits();
         let interval = 1.0 / requests_per_second;
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
+
         if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
             let latency = now.saturating_duration_since(sent);
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();
             spacing -= gain.max(0.0) * (1.0 - self.load);
         }
+
         let earliest = sent.checked_sub(Duration::from_secs_f64(
             interval * (Self::BURST_REQUESTS - 1.0),
         ));
@@ -264,11 +270,13 @@ mod tests {
                     let latency = self.answer(0, &queue);
                     throttle.record_probe(latency);
                 }
+
                 let sent = self.now;
                 self.answer(BATCH_BYTES, &queue);
                 throttle.record_answer(sent, self.now, 1, BATCH_BYTES);
                 read += BATCH_BYTES;
             }
+
             read as f64 / (self.now - start).as_secs_f64() / LIMITS.bytes_per_second
         }
 
@@ -326,6 +334,7 @@ mod tests {
         let mut throttle = Throttle::new(LIMITS);
         server.read(&mut throttle, SECOND, idle);
         server.read(&mut throttle, SECOND / 5, busy);
+
         let rate = server.read(&mut throttle, SECOND, busy);
         assert!(rate < 1.3, "after 200 ms of load: {rate}");
         server.read(&mut throttle, SECOND, idle);
@@ -359,6 +368,7 @@ mod tests {
             throttle.record_count(start + Duration::from_millis(millis), count);
             throttle.limits().permits() == 1
         };
+
         assert!(
             !is_unlimited_after(0, Some(1_000)),
             "a rate needs two counts"
@@ -410,6 +420,7 @@ mod tests {
             }
             .batch_bytes()
         };
+
         assert_eq!(batch_bytes(500.0, 16_384), 33_554);
         assert_eq!(batch_bytes(500.0, 1), 16 * 1024);
         assert_eq!(batch_bytes(f64::from(u32::MAX), u32::MAX), 512 * 1024);

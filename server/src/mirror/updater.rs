@@ -136,6 +136,7 @@ impl<'a> Updater<'a> {
                 .into_iter()
                 .for_each(|path| self.reader.dirty.mark(path));
         }
+
         if !self.private_parents.is_empty() {
             self.session_info.request_owners();
         }
@@ -146,6 +147,7 @@ impl<'a> Updater<'a> {
             has_recursive_watch: self.writer.info.fallback.is_none(),
         };
         let (sender, scans) = watch::channel(Timestamp::default());
+
         (
             AbortOnDropHandle::new(tokio::spawn(poller.run(sender))),
             scans,
@@ -170,12 +172,14 @@ impl<'a> Updater<'a> {
             let needs_watch = reason.needs_watch || self.child_watches.contains_key(&path);
             ((path, needs_watch), reason)
         };
+
         let (directories, reasons) = self
             .listings
             .take_due(MAX_LISTINGS_AT_ONCE, now)
             .into_iter()
             .map(with_watch)
             .unzip();
+
         Some(
             reader
                 .list(directories)
@@ -207,6 +211,7 @@ impl<'a> Updater<'a> {
         if std::mem::take(&mut self.needs_owners) {
             self.session_info.request_owners();
         }
+
         Ok(())
     }
 
@@ -236,6 +241,7 @@ impl<'a> Updater<'a> {
         let Some(parent) = path.parent() else {
             return false;
         };
+
         let is_incomplete = self.writer.tree.get(&parent).is_some_and(|directory| {
             directory.child_count() <= MAX_SMALL_DIRECTORY
                 && directory.readable()
@@ -299,6 +305,7 @@ impl<'a> Updater<'a> {
         if known.is_some_and(Znode::readable) {
             self.mark_children(&path);
         }
+
         self.private_parents.extend(path.parent());
         self.writer.info.has_private_znodes = true;
         self.put(path, record)
@@ -325,6 +332,7 @@ impl<'a> Updater<'a> {
             .into_iter()
             .flat_map(Znode::children);
         let private = children.filter(|(_, child)| !child.stat().is_known());
+
         for child in private
             .filter_map(|(name, _)| path.child(name).ok())
             .collect::<Vec<_>>()
@@ -361,10 +369,12 @@ impl<'a> Updater<'a> {
     ) {
         let dirty = &self.reader.dirty;
         self.listings.pause(path.clone(), cost, Instant::now());
+
         if let Some(watch) = watch {
             self.child_watches
                 .insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
         }
+
         let (Some(names), Some(directory)) = (names, self.writer.tree.get(&path)) else {
             return dirty.mark(path);
         };
@@ -391,6 +401,7 @@ impl<'a> Updater<'a> {
                 .for_each(|child| dirty.mark(child));
             self.needs_owners |= self.private_parents.contains(&path);
         }
+
         if !different.is_empty() {
             self.listed.extend(different.iter().cloned());
             different
@@ -486,6 +497,7 @@ impl<'a> Updater<'a> {
         info.has_private_znodes = !self.private_parents.is_empty();
         info.rollback
             .take_if(|rollback| rollback.at.millis_until(clock::now()) > ROLLBACK_NOTICE_MS);
+
         if *info == before {
             self.writer.tick()
         } else {
@@ -515,6 +527,7 @@ impl<'a> Updater<'a> {
             self.reader.dirty.since(),
             self.listings.first_due(),
         ];
+
         pending
             .into_iter()
             .flatten()

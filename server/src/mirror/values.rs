@@ -56,6 +56,7 @@ impl ValueHistory {
             else {
                 continue;
             };
+
             let is_needed = match after.get(&path) {
                 // Another znode may have been created at the same path.
                 Some(new) => {
@@ -107,12 +108,14 @@ impl Values {
             .or_default()
             .push_back(value);
         self.oldest.push_back(path);
+
         while self.bytes > max_bytes
             && let Some(path) = self.oldest.pop_front()
         {
             let Some(values) = self.by_path.get_mut(&path) else {
                 continue;
             };
+
             if let Some(value) = values.pop_front() {
                 self.bytes -= memory_bytes(&path, &value);
             }
@@ -148,6 +151,7 @@ mod tests {
                 readable: true,
             },
         );
+
         tree
     }
 
@@ -170,6 +174,7 @@ mod tests {
         for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
             history.record(before, after);
         }
+
         assert_eq!(
             versions(&history, "/a"),
             [1, 0],
@@ -204,6 +209,7 @@ mod tests {
                 with_znode(&tree, znode, 1, version, b"x")
             })
         };
+
         history.record(&with_version(0), &with_version(1));
 
         let mut private = with_version(1);
@@ -230,6 +236,7 @@ mod tests {
             0,
             &[0; 1_000],
         );
+
         for version in 1..6 {
             let znode = if version == 1 { "/a" } else { "/b" };
             let next = with_znode(
@@ -242,6 +249,7 @@ mod tests {
             history.record(&tree, &next);
             tree = next;
         }
+
         assert_eq!(versions(&history, "/a"), [0; 0]);
         assert_eq!(versions(&history, "/b"), [4, 3, 2]);
         assert!(history.values.lock().bytes <= 3 * 1_500);

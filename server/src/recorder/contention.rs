@@ -67,6 +67,7 @@ impl BlockedTime {
         let Some(last) = self.sampled_at.replace(now) else {
             return;
         };
+
         let elapsed = now
             .duration_since(last)
             .min(MAX_SAMPLE_INTERVAL)
@@ -99,6 +100,7 @@ impl BlockedTime {
             client: None,
             blocked_ms,
         };
+
         let mut waits = longest(waits.map(wait).collect());
         for wait in &mut waits {
             let address = revision
@@ -106,6 +108,7 @@ impl BlockedTime {
                 .client_address(SessionId(wait.session));
             wait.client = address.map(|address| host(address).to_owned());
         }
+
         waits
     }
 }
@@ -122,9 +125,11 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
     for wait in waits {
         by_lock.entry(wait.lock.clone()).or_default().push(wait);
     }
+
     let mut locks: Vec<(ZnodePath, Vec<Wait>)> = by_lock.into_iter().collect();
     locks.sort_by_cached_key(|(lock, waits)| (Reverse(sum(waits)), lock.clone()));
     locks.truncate(MAX_LOCKS);
+
     let limit_sessions = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
         waits.sort_by_key(|wait| {
             (
@@ -133,6 +138,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
                 wait.session,
             )
         });
+
         let others = waits.split_off(waits.len().min(MAX_SESSIONS_PER_LOCK));
         if !others.is_empty() {
             waits.push(Wait {
@@ -142,6 +148,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
                 blocked_ms: sum(&others),
             });
         }
+
         waits
     };
     locks.into_iter().flat_map(limit_sessions).collect()
@@ -170,8 +177,10 @@ pub(super) fn save(
                 )?;
             }
         }
+
         insert(transaction, width, start, waits)?;
     }
+
     Ok(())
 }
 
@@ -203,6 +212,7 @@ fn insert(
             blocked_ms.cast_signed()
         ])?;
     }
+
     Ok(())
 }
 
@@ -219,6 +229,7 @@ fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlit
             blocked_ms: row.get::<_, i64>(3)?.cast_unsigned(),
         })
     })?;
+
     let waits: Vec<Wait> = waits.collect::<Result<_, _>>()?;
     let kept = longest(waits.clone());
     if kept.len() < waits.len() {
@@ -228,6 +239,7 @@ fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlit
         )?;
         insert(transaction, width, start, &kept)?;
     }
+
     Ok(())
 }
 
@@ -254,6 +266,7 @@ pub(super) fn contention_map(
 
     let mut total = vec![0; count];
     let mut rows: HashMap<String, Vec<(usize, u64)>> = HashMap::new();
+
     // Hidden locks are `None`.
     let mut locks: HashMap<i64, Option<String>> = HashMap::new();
     let sql = "SELECT start, place, session, client, blocked_ms FROM wait WHERE width = ? AND start >= ? AND start < ?";
@@ -267,10 +280,12 @@ pub(super) fn contention_map(
                 unknown.insert(path.filter(&is_visible).map(|path| path.to_string()))
             }
         };
+
         let column = usize::try_from((row.get::<_, i64>(0)? - from) / width).unwrap_or(usize::MAX);
         let (Some(lock), Some(sum)) = (lock, total.get_mut(column)) else {
             continue;
         };
+
         let blocked_ms = row.get::<_, i64>(4)?.cast_unsigned();
         *sum += blocked_ms;
         let session: i64 = row.get(2)?;
@@ -289,19 +304,23 @@ pub(super) fn contention_map(
     let sum = |waits: &[(usize, u64)]| waits.iter().map(|(_, blocked_ms)| blocked_ms).sum::<u64>();
     let mut rows: Vec<(String, Vec<(usize, u64)>)> = rows.into_iter().collect();
     rows.sort_by_cached_key(|(name, waits)| (Reverse(sum(waits)), name.clone()));
+
     let left_out = u32::try_from(rows.len().saturating_sub(query.limit)).unwrap_or(u32::MAX);
     rows.truncate(query.limit);
+
     let rows = rows.into_iter().map(|(name, waits)| {
         let mut columns = vec![0; count];
         waits
             .iter()
             .for_each(|(column, blocked_ms)| columns[*column] += blocked_ms);
+
         ContentionRow {
             name,
             blocked_ms: sum(&waits),
             columns,
         }
     });
+
     Ok(ContentionMap {
         from: Timestamp(from),
         to: Timestamp(to),
@@ -319,6 +338,7 @@ fn lost_period(connection: &Connection, from: Timestamp) -> rusqlite::Result<Opt
         connection.query_row("SELECT max(at) FROM damage", [], |row| row.get(0))?;
     let until = until.map(Timestamp).filter(|until| *until > from);
     let cause = "The file with the contention map was damaged.".to_owned();
+
     Ok(until.is_some().then_some(RecordingGap {
         since: from,
         until,
@@ -373,6 +393,7 @@ mod tests {
             by,
             limit: 2,
         };
+
         let is_visible = |path: &ZnodePath| path.as_str() != hidden;
         database
             .read(|connection| contention_map(connection, &query, to, is_visible))
@@ -390,6 +411,7 @@ mod tests {
     fn waiters_are_blocked_between_samples() {
         let mut tree = Tree::default();
         tree.put(&ZnodePath::parse("/l").unwrap(), Record::default());
+
         for session in 1..4 {
             let path =
                 ZnodePath::parse(&format!("/l/{session:032x}__lock__{session:010}")).unwrap();
@@ -397,6 +419,7 @@ mod tests {
                 ephemeral_owner: session,
                 ..Stat::default()
             };
+
             tree.put(
                 &path,
                 Record {
@@ -405,6 +428,7 @@ mod tests {
                 },
             );
         }
+
         let info = ClusterInfo {
             status: ClusterStatus::Live,
             ..ClusterInfo::default()
@@ -415,9 +439,11 @@ mod tests {
         for second in 0..3 {
             blocked.sample(&revision, start + Duration::from_secs(second));
         }
+
         blocked.pause();
         blocked.sample(&revision, start + Duration::from_secs(100));
         blocked.sample(&revision, start + Duration::from_secs(200));
+
         let waits = blocked.take(&revision);
         let waits: Vec<_> = waits
             .iter()
@@ -440,10 +466,12 @@ mod tests {
             wait("/b", 1, 5),
             wait("/c", 3, 1),
         ];
+
         for minute in [0, 1, 70] {
             let at = Timestamp(START + minute * MINUTE_MS + 30_000);
             assert!(database.write(|transaction| save(transaction, &waits, at, at)));
         }
+
         let all = map(&database, 1, ContentionBy::Lock, "");
         assert_eq!(
             (all.column_ms, all.total.len(), &all.total[..3]),
@@ -454,12 +482,14 @@ mod tests {
             (vec![("/a", 60), ("/b", 10)], 1)
         );
         assert_eq!(all.rows[0].columns[..3], [30, 30, 0]);
+
         let visible = map(&database, 1, ContentionBy::Lock, "/a");
         assert_eq!(
             (rows(&visible), visible.left_out),
             (vec![("/b", 10), ("/c", 2)], 0)
         );
         assert_eq!(visible.total[..3], [6, 6, 0]);
+
         let day = map(&database, 24, ContentionBy::Session, "/c");
         assert_eq!(
             (day.column_ms, day.total[0], day.total[7]),
@@ -469,11 +499,13 @@ mod tests {
             rows(&day),
             [("0x0000000000000002", 60), ("0x0000000000000001", 45)]
         );
+
         let week = map(&database, 7 * 24, ContentionBy::Client, "");
         assert_eq!(
             (week.column_ms, week.total[..2].to_vec()),
             (3_600_000, vec![72, 36])
         );
+
         assert_eq!(
             rows(&week),
             [("10.0.0.1", 48)],
@@ -489,6 +521,7 @@ mod tests {
             let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}"), 1, 1));
             let waits: Vec<Wait> = sessions.chain(locks).collect();
             let at = Timestamp(START + chunk * 10_000);
+
             assert!(database.write(|transaction| save(
                 transaction,
                 &longest(waits.clone()),
@@ -496,16 +529,19 @@ mod tests {
                 at
             )));
         }
+
         let count = |connection: &Connection| {
             let sql = "SELECT count(*), count(DISTINCT place), sum(blocked_ms) FROM wait WHERE width = 60000 AND start = ?";
             connection.query_row(sql, [START], |row| {
                 Ok((row.get(0)?, row.get(1)?, row.get(2)?))
             })
         };
+
         let before: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(before, (252, 241, 360));
         let next = Timestamp(START + MINUTE_MS);
         assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next, next)));
+
         let after: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(
             after,
@@ -527,6 +563,7 @@ mod tests {
                 retention_time
             )));
         };
+
         save_at(0, 0);
 
         save_at(30 * KEEP_MS, MINUTE_MS);

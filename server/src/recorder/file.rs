@@ -92,9 +92,11 @@ impl RecordingFile {
             .append(true)
             .open(path)
             .map_err(|source| FileError::new("create", path, source))?;
+
         // A power failure may lose the last seconds, but never damages the file.
         let (connection, _) = open_database(path, "normal", SCHEMA_VERSION, SCHEMA)?;
         connection.set_prepared_statement_cache_capacity(32);
+
         let file = Self {
             connection,
             rows: HashMap::new(),
@@ -122,11 +124,13 @@ impl RecordingFile {
     /// Commits, and extends the period of the file to `until`.
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         const IDLE_COMMIT_MS: u64 = 5_000;
+
         if self.connection.is_autocommit()
             && self.written_until.millis_until(until) < IDLE_COMMIT_MS
         {
             return Ok(());
         }
+
         self.execute("UPDATE period SET until = ?", params![until.0])?;
         self.written_until = until;
         self.connection.execute_batch("COMMIT")
@@ -149,12 +153,14 @@ impl RecordingFile {
             let ended = self.rows.remove(path).map(|row| row.id);
             return ended.map(|id| self.end(id, at).map(|()| id)).transpose();
         };
+
         let new = ZnodeRow {
             id: 0,
             since: at,
             acquired: None,
             is_observed,
         };
+
         match row.zip(before.as_ref()) {
             None => self.insert(path, znode, new)?,
             Some((row, before)) if is_same_version(before, znode) => {
@@ -174,6 +180,7 @@ impl RecordingFile {
                 )?;
             }
         }
+
         Ok(None)
     }
 
@@ -190,6 +197,7 @@ impl RecordingFile {
             .as_ref()
             .map(|lock| self.intern(lock.as_str().as_bytes()))
             .transpose()?;
+
         let recipe = znode
             .recipe
             .as_ref()
@@ -221,6 +229,7 @@ impl RecordingFile {
                 row.is_observed,
             ],
         )?;
+
         self.rows.insert(
             path.clone(),
             ZnodeRow {
@@ -228,6 +237,7 @@ impl RecordingFile {
                 ..row
             },
         );
+
         Ok(())
     }
 
@@ -249,14 +259,17 @@ impl RecordingFile {
                 stat.num_children,
             )
         };
+
         if details(before) == details(after) {
             return Ok(());
         }
+
         let lock = after
             .lock
             .as_ref()
             .map(|lock| self.intern(lock.as_str().as_bytes()))
             .transpose()?;
+
         self.execute(
             "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
              cversion = ?, children = ? WHERE id = ?",
@@ -281,6 +294,7 @@ impl RecordingFile {
         let Some(row) = self.rows.get_mut(path).filter(|row| row.acquired.is_none()) else {
             return Ok(());
         };
+
         row.acquired = Some(at);
         row.is_observed &= is_observed;
         let ZnodeRow {
@@ -376,6 +390,7 @@ fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let is_same_znode =
         old.stat.creation() == new.stat.creation() && old.stat.owner() == new.stat.owner();
     let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();
+
     is_same_znode
         && before.recipe == after.recipe
         && (keeps_data

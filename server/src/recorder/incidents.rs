@@ -103,8 +103,10 @@ impl Incidents {
                 };
                 incidents.open.insert(key(&record.finding), open);
             }
+
             incidents.records.insert(record.id, Arc::new(record));
         }
+
         incidents
     }
 
@@ -116,6 +118,7 @@ impl Incidents {
                 instant: now.instant + WATCH_REPORTS_DURATION,
                 time: now.time,
             };
+
             open.gone_since = if WATCH_CODES.contains(&code.as_str()) {
                 Some(reported)
             } else {
@@ -141,6 +144,7 @@ impl Incidents {
             if present.contains(&key) {
                 continue;
             }
+
             if let Some(open) = self.open.get_mut(&key) {
                 open.gone_since = None;
                 let id = open.id;
@@ -152,8 +156,10 @@ impl Incidents {
                     self.open(finding, sessions(finding), first_seen.time, now.time);
                 }
             }
+
             present.insert(key);
         }
+
         self.candidates
             .retain(|key, _| present.contains(key) && !self.open.contains_key(key));
         self.close_old(&present, now);
@@ -164,6 +170,7 @@ impl Incidents {
         let Some(record) = self.records.get_mut(&id) else {
             return;
         };
+
         let is_worse = finding.severity > record.finding.severity;
         let room = MAX_SESSIONS.saturating_sub(record.sessions.len());
         let is_new = |session: &SessionId| !record.sessions.contains(session);
@@ -171,6 +178,7 @@ impl Incidents {
         if !is_worse && new.is_empty() {
             return;
         }
+
         let record = Arc::make_mut(record);
         record.sessions.extend(new);
         if is_worse {
@@ -192,6 +200,7 @@ impl Incidents {
             .next_back()
             .map_or(1, |newest| newest + 1);
         sessions.truncate(MAX_SESSIONS);
+
         // A mute also covers the next incidents about the same problem.
         let is_same = |record: &&Arc<IncidentRecord>| {
             (&record.finding.code, &record.finding.about) == (&finding.code, &finding.about)
@@ -212,6 +221,7 @@ impl Incidents {
             announced: None,
         };
         self.records.insert(id, Arc::new(record));
+
         self.open.insert(
             key(finding),
             OpenIncident {
@@ -233,6 +243,7 @@ impl Incidents {
                 now.instant.saturating_duration_since(since.instant) >= MIN_DURATION
             })
         };
+
         self.closed.clear();
         for (_, OpenIncident { id, gone_since }) in self.open.extract_if(is_over) {
             if let Some(record) = self.records.get_mut(&id) {
@@ -256,6 +267,7 @@ impl Incidents {
                 surplus = surplus.saturating_sub(1);
                 self.unsaved.insert(*id);
             }
+
             !is_old
         });
     }
@@ -271,6 +283,7 @@ impl Incidents {
             else {
                 continue;
             };
+
             let announced = record.announced;
             if announced < Some(record.finding.severity) {
                 Arc::make_mut(record).announced = Some(record.finding.severity);
@@ -278,6 +291,7 @@ impl Incidents {
                 due.push((record.clone(), announced));
             }
         }
+
         for record in self.closed.drain(..).filter_map(|id| self.records.get(&id)) {
             if record.announced.is_some() && !record.is_muted(now) {
                 due.push((record.clone(), record.announced));
@@ -348,17 +362,20 @@ pub(super) fn save(
             }
         };
     }
+
     Ok(())
 }
 
 pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentRecord>> {
     let mut statement = connection.prepare("SELECT record FROM incident ORDER BY id")?;
     let records = statement.query_map([], |row| row.get::<_, String>(0))?;
+
     let parse = |text: String| {
         serde_json::from_str(&text)
             .inspect_err(|error| tracing::warn!(%error, "an incident cannot be read"))
             .ok()
     };
+
     records
         .filter_map(|text| text.map(parse).transpose())
         .collect()
@@ -401,6 +418,7 @@ mod tests {
                 let now = self.now();
                 let session = SessionId(i64::try_from(self.second).unwrap());
                 self.incidents.update(findings, |_| vec![session], now);
+
                 for (record, _) in self.incidents.take_due_alerts(now.time) {
                     let sign = if record.until.is_some() { '-' } else { '+' };
                     alerts.push(format!(
@@ -408,8 +426,10 @@ mod tests {
                         self.second, record.finding.severity
                     ));
                 }
+
                 self.second += 1;
             }
+
             alerts
         }
 
@@ -451,6 +471,7 @@ mod tests {
             ["96+Critical"]
         );
         assert_eq!(run.run(20, &[]), ["226-Critical"]);
+
         let record = run.newest();
         assert_eq!(
             (record.id, record.since, record.until),
@@ -471,9 +492,11 @@ mod tests {
             run.second += 100;
             run.incidents.resume(run.now());
         };
+
         run.run(2, &[lock(Severity::Warn)]);
         outage(&mut run);
         assert_eq!(run.run(11, &[lock(Severity::Warn)]), ["112+Warn"]);
+
         run.run(2, &[]);
         outage(&mut run);
         assert_eq!(run.run(11, &[]), ["225-Warn"]);
@@ -483,6 +506,7 @@ mod tests {
             ..lock(Severity::Critical)
         }];
         assert_eq!(run.run(11, &never_wakes).len(), 1);
+
         outage(&mut run);
         assert_eq!(
             run.run(25, &[]),
@@ -497,6 +521,7 @@ mod tests {
         let mut run = Simulation::new();
         let warning = [lock(Severity::Warn)];
         assert_eq!(run.run(15, &warning), ["10+Warn"]);
+
         run.incidents.mute(1, Some(Timestamp(100_000)));
         assert_eq!(run.run(25, &[]), [""; 0], "the end of a muted incident");
         assert_eq!(
@@ -505,6 +530,7 @@ mod tests {
             "the next incident inherits the mute"
         );
         assert_eq!(run.run(10, &warning), ["100+Warn"], "the mute has expired");
+
         run.incidents.mute(2, Some(Timestamp(1_000_000)));
         run.incidents.mute(2, None);
         assert_eq!(run.run(20, &[]), ["120-Warn"]);
@@ -518,6 +544,7 @@ mod tests {
             lock(Severity::Warn),
             finding("no_consumer", Severity::Warn, queue),
         ];
+
         let mut run = Simulation::new();
         assert_eq!(run.run(12, &findings).len(), 2);
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
@@ -560,6 +587,7 @@ mod tests {
             2,
             "the wall clock removes nothing"
         );
+
         run.incidents.remove_old(run.now().time);
         assert_eq!(run.incidents.records().len(), 1);
         let changes = run.incidents.take_unsaved();

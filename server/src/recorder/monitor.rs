@@ -66,6 +66,7 @@ impl Monitor {
     ) -> rusqlite::Result<Self> {
         let database = SummaryDatabase::open(&config.data_dir, cluster)?;
         let queue_threshold = Duration::from_secs(config.thresholds.queue);
+
         let records = database.read(incidents::read).unwrap_or_else(|error| {
             tracing::error!(
                 cluster,
@@ -74,6 +75,7 @@ impl Monitor {
             );
             Vec::new()
         });
+
         let incidents = Incidents::load(records, queue_threshold, ClockReading::now());
         Ok(Self {
             cluster: cluster.to_owned(),
@@ -107,6 +109,7 @@ impl Monitor {
         if revision.info.status != ClusterStatus::Live {
             return;
         }
+
         if sampling.live_since.replace(revision.info.since) != Some(revision.info.since) {
             sampling.blocked.pause();
             sampling.session_info_at = None;
@@ -124,6 +127,7 @@ impl Monitor {
             }
             self.incidents.lock().remove_old(retention_time);
         }
+
         self.update_incidents(&revision, now);
         let locks: Vec<ZnodePath> = self
             .incidents
@@ -133,6 +137,7 @@ impl Monitor {
             .cloned()
             .collect();
         let is_needed = !locks.is_empty() || views::contended_locks(&revision).next().is_some();
+
         if is_needed
             && is_due(
                 &mut sampling.session_info_at,
@@ -151,6 +156,7 @@ impl Monitor {
         let sessions = |finding: &Finding| affected_sessions(revision, finding);
         let mut incidents = self.incidents.lock();
         incidents.update(findings, sessions, now);
+
         let due = if self.alerts.has_receivers() {
             incidents.take_due_alerts(now.time)
         } else {
@@ -159,8 +165,10 @@ impl Monitor {
         if self.database.take_replaced() {
             incidents.save_all_again();
         }
+
         let changes = incidents.take_unsaved();
         drop(incidents);
+
         for (record, announced) in due {
             self.alerts.send(&Alert {
                 cluster: &self.cluster,
@@ -172,6 +180,7 @@ impl Monitor {
                 announced,
             });
         }
+
         let save =
             |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
         let is_saved = changes.is_empty() || self.database.write(save);
@@ -215,6 +224,7 @@ fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool 
 /// The sessions that own the finding's znodes or wait for its lock.
 fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
     const MAX_WAITING: usize = 100;
+
     let owners = finding
         .members
         .iter()
@@ -227,6 +237,7 @@ fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
         FindingSubject::Sessions(sessions) => sessions.clone(),
         FindingSubject::Queue(_) | FindingSubject::Directory(_) => Vec::new(),
     };
+
     let mut known = HashSet::new();
     owners
         .chain(waiting)

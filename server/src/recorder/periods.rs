@@ -52,6 +52,7 @@ impl Periods {
         let paths = numbers(folder)
             .into_iter()
             .map(|number| file_path(folder, number));
+
         let load = |path: PathBuf| match open_read_only(&path)
             .and_then(|file| read_period(&file, &path))
         {
@@ -64,6 +65,7 @@ impl Periods {
                 None
             }
         };
+
         Self {
             files: paths
                 .filter(|path| path.exists())
@@ -89,6 +91,7 @@ impl Periods {
         else {
             return;
         };
+
         tracing::error!(path = %path.display(), %error, "a file of the recording is damaged; it was renamed");
         file.is_damaged = true;
         std::fs::rename(path, path.with_extension(DAMAGED_EXTENSION)).ok();
@@ -131,6 +134,7 @@ impl Periods {
                 cause: DAMAGED_CAUSE.to_owned(),
             }]
         });
+
         let mut gaps: Vec<RecordingGap> =
             between.chain(within).chain(self.open_gap.clone()).collect();
         gaps.sort_by_key(|gap| gap.since);
@@ -164,6 +168,7 @@ impl Periods {
             .clone()
             .filter(|_| is_next)
             .unwrap_or_else(|| DAMAGED_CAUSE.to_owned());
+
         Some(RecordingGap {
             since: since.map_or(start, |since| since.max(start)),
             until: Some(until),
@@ -181,6 +186,7 @@ impl Periods {
             // The next start may be able to read the newest one.
             numbers.pop_last();
         }
+
         numbers
             .into_iter()
             .map(|number| file_path(folder, number))
@@ -199,6 +205,7 @@ impl Periods {
                 remove_file(&path);
                 continue;
             }
+
             // A file from a wrong clock may stay for long, and must not keep those after it.
             let closed = self
                 .files
@@ -235,6 +242,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
     if version != SCHEMA_VERSION {
         return Ok(None);
     }
+
     let time = |row: &rusqlite::Row<'_>, column: usize| row.get(column).map(Timestamp);
     let mut gaps = file.prepare("SELECT since, until, cause FROM gap ORDER BY since")?;
     let gaps = gaps.query_map([], |row| {
@@ -244,6 +252,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
             cause: row.get(2)?,
         })
     })?;
+
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row("SELECT since, until, cause FROM period", [], |row| {
         let since = time(row, 0)?;

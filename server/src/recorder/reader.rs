@@ -51,6 +51,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
         znode.stalled_since = znode.stalled_since.filter(|since| *since <= at);
         moment.znodes.insert(record.path, znode);
     }
+
     // SQLite takes `sample` from the row with the greatest `at`.
     let sql = "SELECT sample, max(at) FROM queue_sample WHERE at <= ? GROUP BY queue";
     let mut samples = file.prepare(sql)?;
@@ -60,6 +61,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
             .queues
             .extend(sample?.and_then(|sample| serde_json::from_str::<Queue>(&sample).ok()));
     }
+
     Ok(moment)
 }
 
@@ -79,6 +81,7 @@ pub(super) fn read_lock(
     for record in read_znodes(&file, directory, params![parent, lock.name(), to.0])? {
         moment.znodes.insert(record.path, record.znode);
     }
+
     let contenders = "lock = (SELECT id FROM value WHERE value = ?1) AND since < ?3 AND (until IS NULL OR until > ?2)";
     Ok((
         read_znodes(&file, contenders, params![path, from.0, to.0])?,
@@ -95,10 +98,12 @@ pub(super) fn nearest_change(
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Option<Timestamp>> {
     const PAGE_ROWS: usize = 1_000;
+
     let (operator, order) = match direction {
         Direction::Next => (">", "ASC"),
         Direction::Previous => ("<", "DESC"),
     };
+
     // Contenders that were copied from the previous file joined earlier.
     let is_contender =
         "lock IS NOT NULL AND (?2 IS NULL OR lock = (SELECT id FROM value WHERE value = ?2))";
@@ -109,6 +114,7 @@ pub(super) fn nearest_change(
              UNION ALL SELECT directory, name, until FROM znode WHERE until {operator} ?1 AND {is_contender}
          ) LEFT JOIN value ON id = directory ORDER BY at {order} LIMIT {PAGE_ROWS}"
     );
+
     let file = open_read_only(file)?;
     let mut changes = file.prepare(&sql)?;
     let lock = lock.map(|lock| lock.as_str().as_bytes());
@@ -120,6 +126,7 @@ pub(super) fn nearest_change(
         if let Some((_, at)) = page.iter().find(|(path, _)| is_visible(path)) {
             return Ok(Some(Timestamp(*at)));
         }
+
         match page.last() {
             Some((_, last)) if page.len() == PAGE_ROWS => from = Timestamp(*last),
             _ => return Ok(None),
@@ -134,6 +141,7 @@ fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMom
     let recipes: Vec<Declaration> = recipes
         .and_then(|recipes| serde_json::from_str(&recipes).ok())
         .unwrap_or_default();
+
     let declarations = recipes
         .into_iter()
         .fold(Declarations::default(), |all, recipe| {
@@ -141,6 +149,7 @@ fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMom
                 DeclaredRecipe::new(recipe).and_then(|declared| all.clone().with(declared));
             declared.unwrap_or(all)
         });
+
     let mut clients = file.prepare("SELECT session, address FROM client")?;
     let clients = clients.query_map([], |row| Ok((SessionId(row.get(0)?), row.get(1)?)))?;
     let clients = clients.collect::<rusqlite::Result<BTreeMap<_, _>>>()?;
@@ -165,11 +174,13 @@ fn read_znodes(
          WHERE {condition} ORDER BY znode.id"
     );
     let mut records = file.prepare(&sql)?;
+
     let records = records.query_map(parameters, |row| {
         let time = |column: usize| {
             row.get::<_, Option<i64>>(column)
                 .map(|at| at.map(Timestamp))
         };
+
         let data: Option<Vec<u8>> = row.get(4)?;
         let data: Arc<[u8]> = data.unwrap_or_default().into();
         let ctime: i64 = row.get(8)?;
@@ -184,6 +195,7 @@ fn read_znodes(
             data_length: i32::try_from(data.len()).unwrap_or(i32::MAX),
             ..Stat::default()
         };
+
         let recipe: Option<Vec<u8>> = row.get(3)?;
         let znode = RecordedZnode {
             record: Record {
@@ -196,6 +208,7 @@ fn read_znodes(
             held_since: time(13)?,
             stalled_since: time(14)?,
         };
+
         let end = row
             .get::<_, Option<u8>>(18)?
             .and_then(|end| ENDS.get(usize::from(end)).copied());

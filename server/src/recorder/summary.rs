@@ -50,11 +50,13 @@ impl SummaryDatabase {
                 Err(error)
             }
         });
+
         let connection = opened.or_else(|error| {
             let error = error_chain(&error);
             tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
             open_in_memory()
         })?;
+
         Ok(Self {
             path,
             connection: Mutex::new(connection),
@@ -98,6 +100,7 @@ impl SummaryDatabase {
             change(&transaction)?;
             transaction.commit()
         });
+
         let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
         match &result {
             Err(error) if !was_failing => {
@@ -109,6 +112,7 @@ impl SummaryDatabase {
             }
             _ => {}
         }
+
         result.is_ok()
     }
 }
@@ -118,6 +122,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     if let Some(folder) = path.parent() {
         create_private_folder(folder).ok();
     }
+
     private_file().append(true).open(path).ok();
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let connection = Connection::open_with_flags(path, flags)?;
@@ -132,6 +137,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
 fn replace_file(path: &Path) -> rusqlite::Result<Connection> {
     tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
     std::fs::rename(path, path.with_extension("db.damaged")).ok();
+
     // SQLite would apply an old journal to the new file.
     for extension in ["db-wal", "db-shm"] {
         std::fs::remove_file(path.with_extension(extension)).ok();
@@ -163,15 +169,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("history/test").join(FILE);
         drop(SummaryDatabase::open(folder.path(), "test").unwrap());
+
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(
             (mode(&folder.path().join("history")), mode(&file)),
             (0o700, 0o600)
         );
+
         std::fs::write(&file, [7; 10_000]).unwrap();
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
         assert!(database.write(insert_path));
         assert!(file.with_extension("db.damaged").exists());
+
         drop(database);
         let again = SummaryDatabase::open(folder.path(), "test").unwrap();
         let count = |connection: &Connection| {

@@ -30,6 +30,7 @@ fn put(tree: &mut Tree, path: &ZnodePath, czxid: i64, session: i64) {
         ephemeral_owner: session,
         ..Stat::default()
     };
+
     tree.put(
         path,
         Record {
@@ -50,6 +51,7 @@ fn revisions() -> [Revision; 3] {
     put(&mut tree, &path("/l"), 1, 0);
     put(&mut tree, &contender(1), 2, 11);
     put(&mut tree, &contender(2), 3, 12);
+
     let both = empty.next(tree.clone(), info.clone(), Timestamp(2_000));
     tree.remove(&contender(1));
     let second = both.next(tree, info, Timestamp(3_000));
@@ -75,6 +77,7 @@ fn file_describes_each_recorded_moment() {
     for pair in revisions.windows(2) {
         record(&mut file, &pair[0], &pair[1]);
     }
+
     let queue = Queue {
         path: path("/q"),
         depth: 3,
@@ -111,6 +114,7 @@ fn file_describes_each_recorded_moment() {
             );
         }
     }
+
     assert!(
         read_moment(&db, Timestamp(1_600))
             .unwrap()
@@ -124,6 +128,7 @@ fn file_describes_each_recorded_moment() {
         })
         .unwrap()
     };
+
     assert_eq!(step(0, Direction::Next, true), Some(Timestamp(2_000)));
     assert_eq!(step(2_000, Direction::Next, true), Some(Timestamp(3_000)));
     assert_eq!(
@@ -131,6 +136,7 @@ fn file_describes_each_recorded_moment() {
         Some(Timestamp(2_000))
     );
     assert_eq!(step(3_000, Direction::Next, true), None);
+
     assert_eq!(
         step(0, Direction::Next, false),
         None,
@@ -147,6 +153,7 @@ fn timeline_continues_in_the_next_file() {
     record(&mut first, &empty, &both);
     first.add_client(SessionId(12), "10.0.0.7:5").unwrap();
     first.commit(Timestamp(2_500)).unwrap();
+
     let mut next = RecordingFile::create(&files[1], Timestamp(2_500), None).unwrap();
     let mut rows = first.take_rows();
     for change in RecordedChanges::all(&both).znodes {
@@ -154,6 +161,7 @@ fn timeline_continues_in_the_next_file() {
         next.insert(&change.path, &change.after.unwrap(), row)
             .unwrap();
     }
+
     record(&mut next, &both, &second);
     next.commit(Timestamp(4_000)).unwrap();
 
@@ -164,8 +172,10 @@ fn timeline_continues_in_the_next_file() {
         let (contenders, moment) = read_lock(file, &lock, range).unwrap();
         records.add(contenders, moment, Timestamp(until));
     }
+
     let revision = records.revision();
     let timeline = records.timeline(10, |path| views::lock_member(&revision, &lock, path));
+
     let times = |contender: &RecordedContender| {
         let ms = |time: Option<Timestamp>| time.map(|time| time.0);
         (
@@ -175,6 +185,7 @@ fn timeline_continues_in_the_next_file() {
             contender.observed,
         )
     };
+
     let expected = [
         (2_000, Some(2_000), Some(3_000), true),
         (2_000, Some(3_000), None, true),
@@ -200,10 +211,12 @@ fn damaged_files_are_deleted_to_make_room() {
     for name in ["000001.db", "000002.db"] {
         std::fs::write(folder.join(name), [7; 10_000]).unwrap();
     }
+
     let mut periods = Periods::load(folder);
     let exist = || ["000001.damaged", "000002.damaged"].map(|name| folder.join(name).exists());
     assert_eq!((periods.files.len(), exist()), (0, [true, true]));
     assert_eq!(periods.next_path(folder), folder.join("000003.db"));
+
     periods.make_room(
         folder,
         History {
@@ -247,6 +260,7 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
         gaps,
         [(300, 400, "restarted"), (450, 450, "clock set back")]
     );
+
     let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
     assert_eq!(
         [99, 100, 350, 449, 470].map(since),
@@ -277,6 +291,7 @@ fn wrong_clock_hides_no_recorded_time() {
             [(200, 300)],
             "{wrong:?}"
         );
+
         let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
         assert_eq!(
             [150, 250, 350].map(since),
@@ -289,6 +304,7 @@ fn wrong_clock_hides_no_recorded_time() {
 #[test]
 fn file_from_the_future_does_not_keep_older_ones() {
     const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
     let folder = tempfile::tempdir().unwrap();
     let days = [400, 1, 9, 10];
     let files = (1..).zip(days).map(|(number, day)| RecordedFile {
@@ -308,6 +324,7 @@ fn file_from_the_future_does_not_keep_older_ones() {
         },
         Timestamp(10 * DAY_MS),
     );
+
     assert_eq!(
         periods
             .files

@@ -63,6 +63,7 @@ impl LockRecords {
             contender.until = Some(until);
             contender.is_end_observed = false;
         }
+
         let RecordedMoment {
             declarations,
             znodes,
@@ -72,10 +73,12 @@ impl LockRecords {
         self.moment.declarations = declarations;
         self.moment.znodes.extend(znodes);
         self.moment.clients.extend(clients);
+
         for record in records {
             self.moment
                 .znodes
                 .insert(record.path.clone(), record.znode.clone());
+
             let ZnodeRecord {
                 acquired,
                 is_observed,
@@ -83,6 +86,7 @@ impl LockRecords {
                 end,
                 ..
             } = record;
+
             let key = (record.path.clone(), record.znode.record.stat.creation());
             if self
                 .contenders
@@ -97,6 +101,7 @@ impl LockRecords {
                 contender.acquired = acquired;
                 contender.is_observed &= is_observed;
             }
+
             contender.until = until;
             contender.end = end;
             contender.is_end_observed = true;
@@ -123,6 +128,7 @@ impl LockRecords {
             superseded,
             ..
         } = self;
+
         let visible = superseded
             .into_iter()
             .chain(contenders.into_values())
@@ -130,6 +136,7 @@ impl LockRecords {
                 let member = member(&contender.path)?;
                 Some((contender, member))
             });
+
         let contenders = merge_semaphore_znodes(&lock, visible.collect());
         let durations = durations(&contenders, from, to);
         let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
@@ -138,10 +145,12 @@ impl LockRecords {
             .map(|(record, member)| recorded_contender(&record, member))
             .collect();
         let left_out = contenders.len().saturating_sub(limit);
+
         if left_out > 0 {
             contenders.sort_by_key(|contender| contender.joined.0.saturating_sub(end(contender).0));
             contenders.truncate(limit);
         }
+
         contenders.sort_by(|a, b| (a.joined, &a.name).cmp(&(b.joined, &b.name)));
         let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
         LockTimeline {
@@ -193,6 +202,7 @@ fn merge_semaphore_znodes(
         let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
         path != lock && path.parent().is_some_and(is_part)
     };
+
     let (requests, mut merged): (Vec<_>, Vec<_>) = contenders
         .into_iter()
         .partition(|(contender, _)| is_request(&contender.path));
@@ -200,6 +210,7 @@ fn merge_semaphore_znodes(
     let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> = leases
         .map(|(index, (lease, member))| ((member.session, lease.since), index))
         .collect();
+
     for (request, member) in requests {
         let since = request.since;
         let until = request.until.unwrap_or(Timestamp(i64::MAX));
@@ -211,6 +222,7 @@ fn merge_semaphore_znodes(
             None => merged.push((request, member)),
         }
     }
+
     merged
 }
 
@@ -229,15 +241,18 @@ fn durations(
         .filter_map(|record| record.acquired.and(record.until))
         .collect();
     released.sort_unstable();
+
     let mut acquisitions = 0;
     for record in records() {
         let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else {
             continue;
         };
+
         acquisitions += 1;
         if !record.is_observed {
             continue;
         }
+
         waited.push(record.since.millis_until(acquired));
         held.extend(
             record
@@ -245,6 +260,7 @@ fn durations(
                 .filter(|_| record.is_end_observed)
                 .map(|ended| acquired.millis_until(ended)),
         );
+
         let before = released
             .partition_point(|at| *at <= acquired)
             .checked_sub(1);
@@ -253,6 +269,7 @@ fn durations(
             .filter(|at| record.since <= *at);
         hand_over.extend(before.map(|at| at.millis_until(acquired)));
     }
+
     // With most recipes the first waiter holds as soon as the holder is gone.
     let hand_over = percentiles(hand_over).filter(|hand_over| hand_over.max_ms > 0);
     LockDurations {
@@ -287,6 +304,7 @@ mod tests {
         };
         assert_eq!(summarize(Vec::new()), None);
         assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
+
         assert_eq!(
             summarize((1..=200).rev().collect()),
             Some((100, 190, 198, 200))

@@ -99,6 +99,7 @@ impl RecordingThread {
             cause: cause.clone(),
         });
         drop(periods);
+
         Self {
             recorder,
             newest: mirror.current(),
@@ -119,6 +120,7 @@ impl RecordingThread {
     pub(super) fn run(mut self, stop: &CancellationToken) {
         /// How old a revision may be when it arrives.
         const MAX_DELAY_MS: i64 = 100;
+
         while !stop.is_cancelled() {
             match self.revisions.try_recv() {
                 Ok(revision) => self.receive(revision),
@@ -130,10 +132,12 @@ impl RecordingThread {
                 }
                 Err(TryRecvError::Disconnected) => break,
             }
+
             if self.last_tick.instant.elapsed() >= COMMIT_INTERVAL {
                 self.tick();
             }
         }
+
         if let Err(error) = self.commit() {
             self.fail(&error);
         }
@@ -155,9 +159,11 @@ impl RecordingThread {
         let newest = self.newest.clone();
         let at = self.seen_until;
         self.check_rollback();
+
         let Some(recording) = &mut self.recording else {
             return self.resume();
         };
+
         let mut periods = self.recorder.periods.lock();
         periods.dropped += missed;
         if newest.info.status != ClusterStatus::Live {
@@ -173,8 +179,10 @@ impl RecordingThread {
                 until: None,
                 cause,
             });
+
             return Ok(());
         }
+
         let slow = (missed > 0).then(|| RecordingGap {
             since: recording.revision.at,
             until: None,
@@ -184,10 +192,12 @@ impl RecordingThread {
             until: Some(at),
             ..gap
         });
+
         if let (Some(gap), Some(file)) = (&gap, periods.files.last_mut()) {
             file.gaps.push(gap.clone());
             recording.file.add_gap(gap)?;
         }
+
         drop(periods);
         // If the tree is unchanged, the lock existed before and was only recognised now.
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
@@ -198,14 +208,17 @@ impl RecordingThread {
                 recording.ended[0].push(EndedZnode::new(row, change, &newest));
             }
         }
+
         for path in &changes.acquired {
             recording.file.acquire(path, at, is_observed)?;
         }
+
         if newest.declarations() != recording.revision.declarations() {
             recording
                 .file
                 .add_declarations(at, newest.declarations().iter())?;
         }
+
         if !Arc::ptr_eq(&newest.session_report, &recording.revision.session_report) {
             for (session, client) in &newest.session_report.clients {
                 let address = client
@@ -221,6 +234,7 @@ impl RecordingThread {
             }
         }
         recording.revision = newest;
+
         Ok(())
     }
 
@@ -228,11 +242,13 @@ impl RecordingThread {
         self.ticks += 1;
         self.check_clock();
         self.check_damage();
+
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // The recording stores the addresses of clients.
             self.session_info.request_sessions();
         }
+
         let result = if self.recording.is_some() {
             self.commit()
         } else {
@@ -263,16 +279,20 @@ impl RecordingThread {
         if self.ticks.is_multiple_of(TICKS_PER_MINUTE) && !self.recorder.make_room() {
             return Err(Error::DiskFull);
         }
+
         if self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE) {
             recording.sample_queues(self.seen_until, self.ticks, MAX_SAMPLES)?;
         }
+
         let is_full = recording.file.size()? - recording.first_size > MAX_FILE_GROWTH
             || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
         recording.write_causes(&self.mirror)?;
+
         if is_full {
             // This is the file's last commit, so write the causes of the current second too.
             recording.write_causes(&self.mirror)?;
         }
+
         recording.file.commit(self.seen_until)?;
         recording.until = self.seen_until;
         if let Some(file) = self.recorder.periods.lock().files.last_mut() {
@@ -296,12 +316,14 @@ impl RecordingThread {
     fn write_first_state(&mut self, path: &Path) -> Result<(), Error> {
         let revision = self.newest.clone();
         let since = self.seen_until;
+
         // Carry over the times from the previous file.
         let mut rows = self
             .recording
             .as_mut()
             .map(|full| full.file.take_rows())
             .unwrap_or_default();
+
         let mut file = RecordingFile::create(path, since, self.cause.as_deref())?;
         let RecordedChanges { znodes, acquired } = RecordedChanges::all(&revision);
         for change in znodes {
@@ -312,12 +334,14 @@ impl RecordingThread {
                 file.insert(&path, &znode, row)?;
             }
         }
+
         file.add_declarations(since, revision.declarations().iter())?;
         self.clients
             .retain(|session, _| revision.owns_znodes(*session));
         for (session, address) in &self.clients {
             file.add_client(*session, address)?;
         }
+
         let mut recording = Recording {
             file,
             since,
@@ -331,6 +355,7 @@ impl RecordingThread {
         recording.file.commit(since)?;
         recording.first_size = recording.file.size()?;
         self.recording = Some(recording);
+
         let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
         let path = path.to_owned();
@@ -343,6 +368,7 @@ impl RecordingThread {
             gaps: Vec::new(),
             is_damaged: false,
         });
+
         Ok(())
     }
 
@@ -355,6 +381,7 @@ impl RecordingThread {
             let cluster = &self.newest.info.name;
             tracing::error!(cluster, error = %error_chain(error), "cannot record the history; trying again");
         }
+
         let mut periods = self.recorder.periods.lock();
         let since = periods
             .files
@@ -365,6 +392,7 @@ impl RecordingThread {
             until: None,
             cause: cause.clone(),
         });
+
         drop(periods);
         self.recording = None;
         self.cause = Some(cause);
@@ -402,12 +430,14 @@ impl RecordingThread {
     /// Begins a new file if the clock was set: the times in one file never decrease.
     fn check_clock(&mut self) {
         const MAX_DRIFT_MS: i64 = 1_000;
+
         let expected = self.last_tick.expected_time();
         self.last_tick = ClockReading::now();
         let drift = self.last_tick.time.0 - expected.0;
         if drift.abs() <= MAX_DRIFT_MS {
             return;
         }
+
         let direction = if drift > 0 { "forward" } else { "back" };
         let cause = format!(
             "The clock of the console was set {direction} by {} s.",
@@ -417,6 +447,7 @@ impl RecordingThread {
             cluster = self.newest.info.name,
             "{cause} The recording continues in a new file."
         );
+
         if let Some(mut recording) = self.recording.take() {
             recording.file.commit(recording.until).ok();
             let gap = RecordingGap {
@@ -441,20 +472,24 @@ impl Recording {
         {
             self.file.add_sample(&deleted, at, None)?;
         }
+
         let first = usize::try_from(round).unwrap_or_default() % paths.len().max(1);
         let mut written = 0;
         for path in paths.iter().cycle().skip(first).take(paths.len()) {
             let Some(mut queue) = views::queue(&self.revision, path) else {
                 continue;
             };
+
             // The depths of the trend are already in the earlier samples.
             queue.trend.clear();
+
             if written < limit && self.queues.get(path) != Some(&queue) {
                 self.file.add_sample(path, at, Some(&queue))?;
                 self.queues.insert(path.clone(), queue);
                 written += 1;
             }
         }
+
         Ok(())
     }
 
@@ -465,12 +500,14 @@ impl Recording {
         if ended.is_empty() {
             return Ok(());
         }
+
         let actions = mirror
             .journal()
             .latest(None, 1_000, is_executed_action)
             .events;
         let removed: HashSet<ZnodePath> =
             actions.into_iter().filter_map(|event| event.path).collect();
+
         for (row, cause) in find_causes(&ended, &removed, |session| {
             self.revision.owns_znodes(session)
         }) {
@@ -486,6 +523,7 @@ impl EndedZnode {
             .path
             .parent()
             .and_then(|parent| newest.tree.get(&parent));
+
         Self {
             row,
             session: change.before.and_then(|znode| znode.record.stat.owner()),
@@ -510,10 +548,12 @@ fn find_causes(
             parents.entry((session, pzxid)).or_default().insert(parent);
         }
     }
+
     let cause = |znode: &EndedZnode| {
         if removed.contains(&znode.path) {
             return Some(ContenderEnd::ConsoleAction);
         }
+
         let session = znode.session?;
         if owns_others(session) {
             return Some(ContenderEnd::Released);
@@ -521,6 +561,7 @@ fn find_causes(
         let together = parents.get(&(session, znode.pzxid?))?;
         (together.len() > 1).then_some(ContenderEnd::SessionEnded)
     };
+
     ended
         .iter()
         .filter_map(|znode| Some((znode.row, cause(znode)?)))
@@ -549,6 +590,7 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
             znode.record.readable = false;
         }
     }
+
     change
 }
 
@@ -564,6 +606,7 @@ mod tests {
             session: Some(SessionId(session)),
             pzxid: Some(Zxid(pzxid)),
         };
+
         let ended = [
             znode(1, "/a/released", 1, 7),
             znode(2, "/a/expired", 2, 7),
@@ -574,6 +617,7 @@ mod tests {
         ];
         let removed = HashSet::from([ended[5].path.clone()]);
         let causes = find_causes(&ended, &removed, |session| session == SessionId(1));
+
         let expected = [
             (1, ContenderEnd::Released),
             (2, ContenderEnd::SessionEnded),

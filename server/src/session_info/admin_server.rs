@@ -97,6 +97,7 @@ impl AdminServer {
         if total > MAX_WATCHES {
             return Err(QueryError::TooManyWatches(total));
         }
+
         let filter = filter.clone();
         let watchers = move |answer: WatchesByPath| answer.watchers(&filter);
         self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers)
@@ -117,11 +118,13 @@ impl AdminServer {
             .get(uri)
             .await
             .map_err(|_| QueryError::Unreachable)?;
+
         match response.status() {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(QueryError::NotAllowed),
             StatusCode::NOT_FOUND => return Err(QueryError::InvalidAnswer),
             _ => {}
         }
+
         let mut chunks = Body::new(response.into_body()).into_data_stream();
         let mut body = Vec::new();
         while let Some(chunk) = chunks.next().await {
@@ -130,6 +133,7 @@ impl AdminServer {
                 return Err(QueryError::AnswerTooLong(max_mib));
             }
         }
+
         // Parsing a hundred thousand connections would block other tasks.
         let parsing = tokio::task::spawn_blocking(move || parse(command, &body).map(convert));
         parsing.await.unwrap_or(Err(QueryError::InvalidAnswer))
@@ -145,6 +149,7 @@ fn parse<T: DeserializeOwned>(command: &str, body: &[u8]) -> Result<T, QueryErro
         // "This ZooKeeper instance is not currently serving requests", "server is not initialized".
         return Err(QueryError::NotServing);
     }
+
     serde_json::from_slice(body).map_err(|_| QueryError::InvalidAnswer)
 }
 
@@ -236,6 +241,7 @@ impl SessionsByExpiry {
                     .iter()
                     .filter_map(|path| Some((filter.matching_path(path)?, SessionId(*id))))
             });
+
         let owners = owners.collect();
 
         let expiries = self.expiry_time_to_session_ids.into_iter();
@@ -312,6 +318,7 @@ mod tests {
             assert_eq!(server.dump(&OwnerFilter::default()).await, Err(error));
             assert_eq!(server.watches(&filter).await, Err(error));
         }
+
         let closed_port = AdminServer::new("http://127.0.0.1:1/commands".to_owned());
         assert_eq!(
             closed_port.dump(&OwnerFilter::default()).await,
@@ -335,6 +342,7 @@ mod tests {
             parse::<SessionsByExpiry>("dump", body).err(),
             Some(QueryError::NotServing)
         );
+
         let body = fixtures::read("zk-3.8.0/admin-leader.json");
         assert_eq!(
             parse::<SessionsByExpiry>("leader", body.as_bytes()).err(),
@@ -354,6 +362,7 @@ mod tests {
                 answers("dump"),
                 "{name}"
             );
+
             let watches = parse::<WatchesByPath>("watches_by_path", body);
             assert_eq!(watches.is_ok(), answers("watches_by_path"), "{name}");
             let summary = parse::<WatchSummary>("watch_summary", body);
@@ -415,6 +424,7 @@ mod tests {
             describe_dump("zk-3.8.0-ensemble/server2-follower-admin-dump.json"),
             [""; 0]
         );
+
         assert_eq!(
             describe_dump("zk-3.8.0-ensemble/server3-leader-admin-dump.json"),
             [

@@ -89,6 +89,7 @@ impl Demand {
         let mut requests = self.0.requests.lock();
         requests.sessions = Some(now);
         requests.watches_since = requests.watches_since.max(since);
+
         for path in locks {
             requests.locks.insert(path.clone(), now);
             if requests.locks.len() > MAX_LOCKS
@@ -107,6 +108,7 @@ impl Demand {
         requests
             .locks
             .retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
+
         let sessions = requests
             .sessions
             .is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
@@ -145,6 +147,7 @@ mod tests {
             start,
         );
         assert_eq!(demand.current(start), RequestedInfo::default());
+
         demand.request_at(&View::Waits, start);
         assert_eq!(
             demand.current(start),
@@ -153,10 +156,12 @@ mod tests {
                 ..RequestedInfo::default()
             }
         );
+
         let later = start + REQUEST_LIFETIME / 2;
         demand.request_at(&lock(7), later);
         assert_eq!(demand.current(later).locks.len(), 1);
         assert!(demand.current(start + REQUEST_LIFETIME).sessions);
+
         assert_eq!(
             demand.current(later + REQUEST_LIFETIME),
             RequestedInfo::default()

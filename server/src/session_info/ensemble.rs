@@ -253,6 +253,7 @@ pub(super) fn distinct(answers: &[ServerAnswer]) -> Vec<ServerAnswer> {
             Some(_) => {}
         }
     }
+
     kept.into_values().collect()
 }
 
@@ -261,12 +262,14 @@ fn is_same_server(one: &ServerAnswer, other: &ServerAnswer) -> bool {
     if one.member_id.is_some() && one.member_id == other.member_id {
         return true;
     }
+
     let connections: BTreeSet<_> = one
         .connections
         .iter()
         .flatten()
         .map(ClientConnection::key)
         .collect();
+
     other
         .connections
         .iter()
@@ -318,6 +321,7 @@ mod tests {
             unanswered(Origin::Learned(1), "a:1"),
             unanswered(Origin::Learned(2), "b:1"),
         ];
+
         assert_eq!(
             describe(&[&[identified], &others[..]].concat()),
             ["tunnel:1 true", "b:1 false"]
@@ -339,6 +343,7 @@ mod tests {
         };
         let member = from(Origin::Learned(1), answer("a:1", &[], &[]));
         assert_eq!(describe(&[balancer.clone(), member]), ["a:1 true"]);
+
         assert_eq!(
             describe(&[balancer, unanswered(Origin::Learned(1), "a:1")]),
             ["lb:1 true", "a:1 false"]
@@ -350,6 +355,7 @@ mod tests {
         let answers = [answer("a:1", &[], &[])];
         let two = parse_members(b"server.1=a:1:2\nserver.2=b:1:2").unwrap();
         assert!(Membership::Known(Vec::new()).is_covered_by(&answers));
+
         for membership in [
             Membership::NotRead,
             Membership::Unknown,
@@ -370,6 +376,7 @@ mod tests {
                 &connections(after),
             ))
         };
+
         // Session 2 leaves, 3 reconnects, 4 arrives. The first server has not noticed that 5 and 6 have left.
         let first = watches(
             &[(1, "c:1"), (2, "c:2"), (3, "c:3"), (5, "c:5"), (6, "c:6")],
@@ -382,6 +389,7 @@ mod tests {
             (&empty, watches(&[], &[(5, "c:55")])),
             (&third, Err(String::new())),
         ];
+
         assert_eq!(
             EnsembleWatches::merge(results).reported,
             [(SessionId(1), Zxid(7))].into()

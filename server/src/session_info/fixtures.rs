@@ -87,6 +87,7 @@ pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
             ..Record::default()
         },
     );
+
     (
         OwnerFilter {
             chroot: ZnodePath::parse("/locks").unwrap(),
@@ -108,10 +109,12 @@ pub(super) fn answer(
         timeout_ms: Some(8_000),
         last_operation: Some("PING".to_owned()),
     };
+
     let expiries = expiries
         .iter()
         .map(|(session, at)| (SessionId(*session), *at))
         .collect();
+
     ServerAnswer {
         source: SessionSource {
             server: server.to_owned(),
@@ -149,6 +152,7 @@ pub(super) fn read_all() -> Vec<(String, String)> {
         }
     }
     assert!(all.len() > 90, "{}", all.len());
+
     all
 }
 
@@ -162,6 +166,7 @@ pub(super) fn format_connections(connections: Vec<ClientConnection>) -> Vec<Stri
             connection.session, connection.client
         )
     };
+
     let mut lines: Vec<_> = connections.into_iter().map(line).collect();
     lines.sort();
     lines

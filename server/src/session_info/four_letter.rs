@@ -43,6 +43,7 @@ pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> 
         zxid = zxid.or_else(|| i64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok());
         is_standalone |= line == "Mode: standalone";
     };
+
     query(server, "srvr", 1, on_line).await?;
     Ok(ServerStatus {
         zxid: Zxid(zxid.ok_or(QueryError::InvalidAnswer)?),
@@ -71,9 +72,11 @@ pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Wat
         Ok(()) | Err(QueryError::NotAllowed) => {}
         Err(error) => return Err(error),
     }
+
     if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
         return Err(QueryError::TooManyWatches(total));
     }
+
     let mut parser = WatchesParser::new(filter);
     query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| {
         parser.push_line(line)
@@ -108,6 +111,7 @@ async fn query(
         on_line(line);
         bytes.clear();
     }
+
     match (first, answer.into_inner().limit()) {
         (true, _) => Err(QueryError::Unreachable),
         (_, 0) => Err(QueryError::AnswerTooLong(max_mib)),
@@ -140,15 +144,18 @@ fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
     // An IPv6 address has brackets too.
     let (client, _) = head.rsplit_once('[')?;
     let client = normalize_address(client)?;
+
     let field = |name: &str| {
         fields
             .split(',')
             .find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
     };
+
     field("queued")?;
     let Some(session) = field("sid").and_then(|sid| sid.parse().ok()) else {
         return Some(None);
     };
+
     Some(Some(ClientConnection {
         session,
         client,
@@ -247,6 +254,7 @@ fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
         .parse()
         .ok()
         .filter(|session: &SessionId| session.0 != 0)?;
+
     let client = normalize_address(client)?;
     Some(ClientConnection {
         session,
@@ -332,10 +340,12 @@ mod tests {
         };
         let mut dump = DumpParser::default();
         let mut watches = WatchesParser::new(&filter);
+
         for line in text.lines() {
             dump.push_line(line);
             watches.push_line(line);
         }
+
         (
             parse_connections(text).is_some(),
             dump.finish().is_some(),
@@ -351,6 +361,7 @@ mod tests {
             let listing = name.ends_with("4lw-cons.txt") || name.ends_with("4lw-stat.txt");
             assert_eq!(connections, listing, "{name}");
             assert_eq!(dump, name.ends_with("4lw-dump.txt"), "{name}");
+
             assert_eq!(
                 watches,
                 name.ends_with("4lw-wchp.txt") || text.trim().is_empty(),
@@ -377,6 +388,7 @@ mod tests {
                 stream.write_all(&answer).await.ok();
             }
         });
+
         Server {
             host: address.ip().to_string(),
             port: address.port(),
@@ -455,6 +467,7 @@ mod tests {
             "0x01000038be680002 127.0.0.1:33560 10000 GETD",
             "0x01000038be680003 127.0.0.1:33572 10000 GETC",
         ];
+
         for (server, expected) in fixtures::CONNECTIONS
             .into_iter()
             .chain([("zk-3.4.14/", older)])
@@ -482,6 +495,7 @@ mod tests {
             parse_connections(" /127.0.0.1:1[0](queued=0,recved=1,sent=0)\n\n"),
             Some(Vec::new())
         );
+
         for text in [
             "",
             "](",
@@ -527,6 +541,7 @@ mod tests {
         ];
         assert_eq!(old.expiries, by_session(&expected));
         assert_eq!(old.connections, None);
+
         let dump = parse_dump("zk-3.8.0/4lw-dump.txt");
         let at = 1_795_472_399_000;
         let expected = [
@@ -550,6 +565,7 @@ mod tests {
             format_connections(&parse_dump("zk-3.9.3/4lw-dump.txt")).len(),
             4
         );
+
         assert_eq!(
             format_connections(&parse_dump("zk-3.8.0/ipv6-4lw-dump.txt")),
             ["100003d69640000 [::1]:48548"]
@@ -563,6 +579,7 @@ mod tests {
                 "zk-3.8.0-ensemble/{follower}-follower-4lw-dump.txt"
             ));
             assert!(dump.expiries.is_empty());
+
             let expected = [
                 (0x1000025fb8e0000, 10_000),
                 (0x2000025fb8e0000, 10_000),
@@ -571,6 +588,7 @@ mod tests {
             assert_eq!(dump.timeouts, by_session(&expected));
             assert_eq!(format_connections(&dump).len(), 1);
         }
+
         let dump = parse_dump("zk-3.8.0-ensemble/server3-leader-4lw-dump.txt");
         let at = 1_795_472_445_000;
         let expected = [
@@ -579,6 +597,7 @@ mod tests {
             (0x3000025fba20000, at + 1_000),
         ];
         assert_eq!(dump.expiries, by_session(&expected));
+
         assert_eq!(
             format_connections(&dump),
             ["3000025fba20000 127.0.0.1:41918"]
@@ -607,6 +626,7 @@ mod tests {
             fixtures::read(&format!("{server}/4lw-dump.txt"))
                 .lines()
                 .for_each(|line| parser.push_line(line));
+
             assert_eq!(
                 parser.finish().unwrap().owners,
                 [(path, SessionId(owner))].into()
@@ -658,6 +678,7 @@ mod tests {
         for (server, expected) in fixtures::WATCHES.into_iter().chain([("zk-3.4.14/", older)]) {
             assert_eq!(describe_watches(server, &["/locks"]), expected, "{server}");
         }
+
         assert_eq!(
             describe_watches("zk-3.8.0/", &["/elsewhere", "/locks/orders"]).len(),
             2

@@ -96,6 +96,7 @@ fn parse_member(line: &str) -> Option<Member> {
         .into_iter()
         .chain([quorum_host])
         .find(|host| !is_wildcard(host));
+
     Some(Member {
         id: id.parse().ok()?,
         host,
@@ -110,6 +111,7 @@ fn host_of(address: &str) -> Option<String> {
         None => address.split_once(':')?.0,
     };
     let is_valid = !host.is_empty() && host.chars().all(Server::is_host_character);
+
     is_valid.then(|| {
         host.parse::<IpAddr>()
             .map_or_else(|_| host.to_owned(), |ip| ip.to_string())
@@ -133,6 +135,7 @@ impl Targets {
         if members.is_empty() {
             return Self::configured(connect);
         }
+
         let configured = connect.servers().map(|server| &server.host);
         let hosts: BTreeSet<&String> = members
             .iter()
@@ -151,12 +154,15 @@ impl Targets {
         let Some(first) = connect.servers().next() else {
             return targets;
         };
+
         let configured_hosts: Vec<Option<&str>> = connect
             .servers()
             .map(|server| member_host(server, members, addresses))
             .collect();
+
         // The listed ports are not those for TLS.
         let port_of = |member: &Member| member.client_port.filter(|_| !first.tls);
+
         let is_loopback = |host: &str| {
             addresses
                 .get(host)
@@ -164,6 +170,7 @@ impl Targets {
                 .flatten()
                 .any(IpAddr::is_loopback)
         };
+
         let is_local = connect.servers().any(|server| is_loopback(&server.host));
 
         for member in members {
@@ -175,6 +182,7 @@ impl Targets {
                 targets.unaddressed.push(member.clone());
                 continue;
             };
+
             let on_host = || members.iter().filter(|other| other.host == member.host);
             let is_listed = |port: u16| on_host().any(|other| port_of(other) == Some(port));
             let rivals = on_host()
@@ -197,6 +205,7 @@ impl Targets {
                 },
                 origin,
             };
+
             match (matches.values().next(), port_of(member)) {
                 (Some(index), _) if matches.len() == 1 && rivals == 1 => {
                     targets.addressed[*index].origin = Origin::Configured(member.id);
@@ -214,6 +223,7 @@ impl Targets {
                 _ => targets.unaddressed.push(member.clone()),
             }
         }
+
         targets
     }
 }
@@ -234,6 +244,7 @@ fn member_host<'a>(
     {
         return Some(host);
     }
+
     let own = addresses.get(&server.host)?;
     let mut same = hosts.into_iter().filter(|host| {
         addresses
@@ -267,6 +278,7 @@ mod tests {
         let members =
             parse_members(format!("{}version=100000000", lines.collect::<String>()).as_bytes())
                 .unwrap();
+
         let addresses = [
             ("a", &["10.0.0.1"][..]),
             ("b", &["10.0.0.2"]),
@@ -275,6 +287,7 @@ mod tests {
             ("localhost", &["127.0.0.1", "::1"]),
             ("127.0.0.1", &["127.0.0.1"]),
         ];
+
         let addresses = addresses.map(|(host, ips)| {
             (
                 host.to_owned(),
@@ -291,6 +304,7 @@ mod tests {
             .addressed
             .iter()
             .map(|target| format!("{} {:?}", target.server, target.origin));
+
         addressed
             .chain(
                 targets
@@ -316,6 +330,7 @@ mod tests {
             "e:2888:3888:participant",
             "0.0.0.0:2888:3888:participant;0.0.0.0:2181",
         ];
+
         let expected = [
             "a:2181 Configured(1)",
             "clients:2182 Learned(2)",
@@ -361,6 +376,7 @@ mod tests {
                 "no address for 2"
             ]
         );
+
         assert_eq!(
             targets("localhost:1,localhost:2", &lines),
             ["localhost:1 Unmatched", "localhost:2 Unmatched"]

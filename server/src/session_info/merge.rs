@@ -39,12 +39,15 @@ impl SessionMerger {
                 client.server = Some(answer.source.server.clone());
                 client.connected = Some(true);
                 client.timeout_ms = connection.timeout_ms.or(client.timeout_ms);
+
                 client.last_operation = connection
                     .last_operation
                     .clone()
                     .or_else(|| client.last_operation.take());
             }
+
             let Some(dump) = &answer.dump else { continue };
+
             for (session, timeout) in &dump.timeouts {
                 clients
                     .entry(*session)
@@ -52,6 +55,7 @@ impl SessionMerger {
                     .timeout_ms
                     .get_or_insert(*timeout);
             }
+
             let clock = self
                 .clocks
                 .entry(answer.source.server.clone())
@@ -61,6 +65,7 @@ impl SessionMerger {
             {
                 clock.calibrate(*expiry, own.timeout_ms, answer.at);
             }
+
             for (session, expiry) in &dump.expiries {
                 let client = clients.entry(*session).or_default();
                 if let Some(remaining) = clock.remaining_ms(*expiry, now.instant) {
@@ -69,15 +74,18 @@ impl SessionMerger {
                 }
             }
         }
+
         for (session, client) in &mut clients {
             client.timeout_ms = client
                 .timeout_ms
                 .or_else(|| self.timeouts.get(session).copied());
         }
+
         self.timeouts = clients
             .iter()
             .filter_map(|(session, client)| Some((*session, client.timeout_ms?)))
             .collect();
+
         if is_complete {
             for (session, client) in &mut clients {
                 if let (Some(remaining), Some(timeout)) =
@@ -88,6 +96,7 @@ impl SessionMerger {
                 }
             }
         }
+
         clients
     }
 
@@ -153,6 +162,7 @@ mod tests {
             &[(1, "c:1")],
             &[(1, 510_000), (2, 507_000), (3, 503_000)],
         );
+
         let follower = answer("b:1", &[(2, "c:2")], &[]);
         let clients = SessionMerger::default().merge(&[leader, follower], true, Some(OWN), now);
         let client = &clients[&SessionId(2)];
@@ -165,6 +175,7 @@ mod tests {
             (Some(8_000), Some(true))
         );
         assert_eq!(client.last_operation.as_deref(), Some("PING"));
+
         let expires = client.expires.unwrap().0;
         assert!((1_006_900..=1_007_100).contains(&expires), "{expires}");
         let gone = &clients[&SessionId(3)];
@@ -185,6 +196,7 @@ mod tests {
             timeouts: [(SessionId(3), 30_000)].into(),
             ..SessionDump::default()
         });
+
         let leader = answer(
             "a:1",
             &[(1, "c:1")],
@@ -215,6 +227,7 @@ mod tests {
             timeouts: [(SessionId(3), 30_000)].into(),
             ..SessionDump::default()
         });
+
         for poll in 0..30 {
             let now = after_seconds(5 * poll);
             let clients = merger.merge(std::slice::from_ref(&follower), true, Some(OWN), now);
@@ -232,12 +245,14 @@ mod tests {
             &[(1, 510_000), (3, 508_000)],
         );
         merger.merge(&[connected], true, Some(OWN), now);
+
         let later = after_seconds(8);
         let lost = ServerAnswer {
             at: later.instant,
             ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)])
         };
         let client = &merger.merge(&[lost], true, Some(OWN), later)[&SessionId(3)];
+
         assert_eq!(
             (client.timeout_ms, client.connected),
             (Some(8_000), Some(false))
@@ -264,6 +279,7 @@ mod tests {
             answer("d:1", &[], &[]),
         ];
         merger.merge(&answers, true, Some(OWN), now);
+
         assert_eq!(
             answers.map(|answer| merger.lacks_clock(&answer, OWN, now.instant)),
             [true, false, false]

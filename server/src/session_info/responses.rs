@@ -139,6 +139,7 @@ pub(super) fn normalize_address(text: &str) -> Option<String> {
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Some(address.to_string());
     }
+
     let (host, port) = text.rsplit_once(':')?;
     let port: u16 = port.parse().ok()?;
     let bare = host
@@ -152,6 +153,7 @@ pub(super) fn normalize_address(text: &str) -> Option<String> {
         let zone = zone.map(|zone| format!("%{zone}")).unwrap_or_default();
         return Some(format!("[{address}{zone}]:{port}"));
     }
+
     is_printable_word(host).then(|| format!("{host}:{port}"))
 }
 
@@ -203,6 +205,7 @@ mod tests {
         ] {
             assert_eq!(filter.matching_path(kept), Some(path(kept)), "{kept}");
         }
+
         for dropped in [
             "/l",
             "/l/ab",
@@ -215,6 +218,7 @@ mod tests {
         ] {
             assert_eq!(filter.matching_path(dropped), None, "{dropped}");
         }
+
         let filter = WatchFilter {
             chroot: path("/app"),
             locks: vec![path("/l")],

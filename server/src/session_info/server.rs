@@ -114,6 +114,7 @@ impl ServerAnswer {
             .unwrap_or_default();
         let problem = "/zookeeper/config has no client address for this server that the console can use. Add the address to the \
                        connect string, and allow `conf` so that the console can tell the servers apart.";
+
         Self::missing(
             format!("server.{}{host}", member.id),
             Origin::Learned(member.id),
@@ -168,6 +169,7 @@ impl ServerWatches {
                 .filter(|connection| before.contains(&connection.key()) == was_there);
             connections.map(|connection| connection.session).collect()
         };
+
         Self {
             zxid,
             watchers,
@@ -187,6 +189,7 @@ impl PolledServer {
             .servers()
             .filter(|other| other.host == server.host)
             .count();
+
         let url = cluster
             .admin
             .as_ref()
@@ -196,6 +199,7 @@ impl PolledServer {
             is_verified: origin.is_configured() && on_same_host == 1 && !url.is_default(),
             status: AdminStatus::Unknown,
         });
+
         Self {
             target: target.clone(),
             admin,
@@ -233,6 +237,7 @@ impl PolledServer {
                 .collect();
             problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
             dump = dump_answer.ok();
+
             // Since 3.5, `dump` lists the connections too, without timeouts and operations.
             connections = cons_answer
                 .ok()
@@ -240,9 +245,11 @@ impl PolledServer {
         } else if !is_complete {
             problem = Some(self.describe_problem(&[]));
         }
+
         if connections.is_none() && dump.is_none() {
             by = SourceKind::Nothing;
         }
+
         let is_balanced = connections
             .as_ref()
             .is_some_and(|connections| self.is_balanced(connections, own));
@@ -257,6 +264,7 @@ impl PolledServer {
             by,
             problem,
         };
+
         ServerAnswer {
             source,
             is_balanced,
@@ -273,6 +281,7 @@ impl PolledServer {
             self.target.origin == Origin::Unmatched
                 && own.server.as_ref() == Some(&self.target.server)
         };
+
         let Some(own) = own.filter(is_candidate) else {
             return false;
         };
@@ -284,6 +293,7 @@ impl PolledServer {
         {
             *missed = Some(own.id);
         }
+
         *missed == Some(own.id)
     }
 
@@ -301,6 +311,7 @@ impl PolledServer {
         if let Some(own) = own.filter(|own| answer.has_connection_of(own.id)) {
             return Some(own.id.0.to_be_bytes()[0].into());
         }
+
         self.query_either(AdminServer::member_id, four_letter::member_id)
             .await
             .ok()
@@ -346,6 +357,7 @@ impl PolledServer {
             } else {
                 word
             };
+
             move |error: QueryError| {
                 let advice = match error {
                     QueryError::NotAllowed => {
@@ -365,6 +377,7 @@ impl PolledServer {
             .connections()
             .await
             .map_err(explain("cons", "connections"))?;
+
         let watchers = self.query_either(
             |admin| admin.watches(filter),
             |server| four_letter::watches(server, filter),
@@ -417,6 +430,7 @@ impl PolledServer {
         {
             return None;
         }
+
         let server = &admin.server;
         let url = &admin.server.url;
         let describe = |error: &QueryError| format!("AdminServer at {url}: {error}.");
@@ -435,6 +449,7 @@ impl PolledServer {
                 return None;
             }
         }
+
         let (connections, dump) = tokio::join!(
             self.query(server.connections()),
             self.query(server.dump(filter))
@@ -482,11 +497,13 @@ impl PolledServer {
                  the console's configuration to the address of the AdminServer."
             );
         }
+
         if !self.uses_four_letter_words {
             return format!(
                 "{admin} Four-letter words are turned off in the console's configuration (`four_letter_words`)."
             );
         }
+
         let words: Vec<_> = errors
             .iter()
             .map(|(word, error)| format!("`{word}`: {error}"))
@@ -501,6 +518,7 @@ impl PolledServer {
                  server, or enable its AdminServer (admin.enableServer=true). {admin}"
             );
         }
+
         let advice = match self.target.origin {
             Origin::Configured(_) | Origin::Unmatched => "Check that the server runs.",
             Origin::Learned(_) => {

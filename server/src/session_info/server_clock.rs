@@ -41,6 +41,7 @@ impl ServerClock {
         {
             self.offsets.clear();
         }
+
         if self.offsets.len() == MAX_SAMPLES {
             self.offsets.pop_front();
         }
@@ -87,6 +88,7 @@ mod tests {
     #[test]
     fn expiry_error_shrinks_with_each_sample() {
         const TICK: i64 = 2_000;
+
         // `zero` is what the server's clock shows at the start. The other session sends nothing after the start.
         for zero in [0, 987_654_321, -1_700, i64::from(u32::MAX) * 1_000] {
             let mut clock = ServerClock::new();
@@ -96,6 +98,7 @@ mod tests {
                 let elapsed = 4_930 * sample;
                 let now = clock.start + Duration::from_millis(u64::try_from(elapsed).unwrap());
                 clock.calibrate(bucket(zero + elapsed, 15_000, TICK), 15_000, now);
+
                 let remaining = clock.remaining_ms(silent, now).unwrap();
                 let expected = silent - zero - elapsed;
                 let error = expected - remaining;
@@ -115,10 +118,12 @@ mod tests {
         let mut clock = ServerClock::new();
         let now = clock.start;
         assert_eq!(clock.remaining_ms(5_000, now), None);
+
         clock.calibrate(20_000, 15_000, now);
         assert_eq!(clock.remaining_ms(25_000, now), Some(20_000));
         clock.calibrate(1_000_020_000, 15_000, now);
         assert_eq!(clock.remaining_ms(1_000_025_000, now), Some(20_000));
+
         assert_eq!(
             clock.remaining_ms(1_000_025_000, now + MAX_SAMPLE_AGE * 2),
             None

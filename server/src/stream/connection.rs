@@ -66,6 +66,7 @@ impl ViewSource for UserViews<'_> {
                 SharedView::new(Content::Journal(journal), None),
             ));
         }
+
         let revision = visible.revision();
         let (id, shared) = self.cache.get(cluster, view, &revision, self.max_age);
         if id < revision.id() {
@@ -103,6 +104,7 @@ pub(super) async fn serve(
     let Ok(socket) = open_socket(upgrade).await else {
         return tracing::debug!("a browser left before its stream was open");
     };
+
     let mut connection = Connection {
         app: &app,
         principal: &principal,
@@ -118,6 +120,7 @@ pub(super) async fn serve(
             .say_bye("you have too many pages of this console open; close one")
             .await;
     };
+
     if app.metrics.stream_clients.inc()
         >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX)
     {
@@ -126,6 +129,7 @@ pub(super) async fn serve(
             .say_bye("too many browsers are connected; close one")
             .await;
     }
+
     let Err(disconnect) = connection.run(&streams).await;
     match disconnect {
         Disconnect::Gone => {}
@@ -139,6 +143,7 @@ pub(super) async fn serve(
                 .ok();
         }
     }
+
     app.metrics.stream_clients.dec();
 }
 
@@ -158,6 +163,7 @@ impl Connection<'_> {
             read_only: app.config.read_only,
         };
         self.send(&hello).await?;
+
         let mut views = UserViews {
             app,
             cache,
@@ -165,6 +171,7 @@ impl Connection<'_> {
             max_age: Duration::ZERO,
             stale: Cell::new(false),
         };
+
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
         let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
         let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
@@ -173,6 +180,7 @@ impl Connection<'_> {
         let mut has_changes = false;
         let mut sent_revisions = revision_sum(app);
         let mut policy_version = app.authorizer.change_count();
+
         loop {
             tokio::select! {
                 () = app.stop.cancelled() => return Err(Disconnect::Bye("the console is being stopped")),
@@ -279,8 +287,10 @@ impl Connection<'_> {
             let Some(cluster) = self.app.cluster(&cluster) else {
                 continue;
             };
+
             let app = self.app;
             let principal = self.principal;
+
             // Boxed, because this large future would otherwise take memory in every connection.
             match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await })
                 .await
@@ -294,6 +304,7 @@ impl Connection<'_> {
                 Err(refusal) => self.refuse(Some(id), refusal).await?,
             }
         }
+
         Ok(())
     }
 
@@ -314,6 +325,7 @@ impl Connection<'_> {
             tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
+
         match timeout(
             SEND_TIMEOUT,
             send_in_frames(&mut self.socket, self.codec, message),
@@ -342,11 +354,13 @@ pub(super) fn handshake(request: &Request) -> Result<(Codec, Response), tungsten
         .filter_map(|names| names.to_str().ok())
         .flat_map(|names| names.split(','))
         .collect();
+
     let chosen = Codec::ALL.into_iter().find(|codec| {
         offered
             .iter()
             .any(|name| name.trim() == codec.subprotocol())
     });
+
     if let Some(codec) = chosen {
         let name = HeaderValue::from_static(codec.subprotocol());
         response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
@@ -378,6 +392,7 @@ async fn send_in_frames(
     loop {
         let frame = message.copy_to_bytes(message.remaining().min(MAX_FRAME_BYTES));
         let last = !message.has_remaining();
+
         // It waits until the previous frame was written.
         socket
             .feed(tungstenite::Message::Frame(Frame::message(
@@ -422,12 +437,14 @@ fn heartbeat(app: &App, actions: &Actions) -> ServerFrame {
         } = cluster.stats();
         ClusterHeartbeat { revision, stale_ms }
     };
+
     // Each count only grows, so the sum changes whenever one of them does.
     let notice = app
         .authorizer
         .freeze
         .change_count()
         .wrapping_add(actions.approval_change_count());
+
     let clusters = app.clusters.iter().map(heartbeat).collect();
     ServerFrame::Heartbeat {
         at: clock::now(),

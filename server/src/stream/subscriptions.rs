@@ -104,6 +104,7 @@ impl Subscriptions {
                     );
                     return Err((Some(id), Refusal::new(RefusalCode::TooMany, detail)));
                 }
+
                 let subscription = Subscription {
                     cluster,
                     view,
@@ -118,6 +119,7 @@ impl Subscriptions {
             }
             ClientFrame::Pong { .. } => {}
         }
+
         Ok(())
     }
 
@@ -136,11 +138,13 @@ impl Subscriptions {
             .subscriptions
             .iter_mut()
             .filter(|(_, subscription)| subscription.is_due);
+
         let past = due.filter_map(|(id, subscription)| {
             subscription.is_due = false;
             let Subscription {
                 cluster, view, at, ..
             } = subscription;
+
             Some(PastView {
                 id: *id,
                 cluster: cluster.clone(),
@@ -178,6 +182,7 @@ impl Subscription {
         if self.at.is_some() {
             return None;
         }
+
         let (revision, view) = source.view(&self.cluster, &self.view)?;
         let update = match &self.sent {
             None => Update::Snapshot {
@@ -193,6 +198,7 @@ impl Subscription {
             },
         };
         self.sent = Some((revision, view));
+
         Some(update)
     }
 }
@@ -258,11 +264,13 @@ impl ViewCache {
         {
             return (cached.revision, cached.view.clone());
         }
+
         let content = revision.view(view);
         let mut views = self.views.lock();
         if views.len() >= Self::MAX_VIEWS {
             views.clear();
         }
+
         let previous = match views.get_mut(&key) {
             // Another connection has cached a newer revision in the meantime.
             Some(cached) if cached.revision > id => {
@@ -285,6 +293,7 @@ impl ViewCache {
                 view: view.clone(),
             },
         );
+
         (id, view)
     }
 }
@@ -314,11 +323,13 @@ impl SharedView {
         if Arc::ptr_eq(self, sent) {
             return None;
         }
+
         let delta = || {
             Delta::between(&sent.content.value, &self.content.value)
                 .map(EncodedValue::new)
                 .map(Arc::new)
         };
+
         let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
         if is_previous {
             self.delta.get_or_init(delta).clone()
@@ -365,6 +376,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         let detail = "this view is not recorded; subscribe to it without `at`";
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
+
     let (limit, query) = match view {
         View::Locks { limit, query, .. }
         | View::Queues { limit, query, .. }
@@ -383,12 +395,14 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         let detail = format!("`limit` is 1 to {}", View::MAX_ROWS);
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
+
     if query.len() > 1_000 {
         return Err(Refusal::new(
             RefusalCode::BadFrame,
             "`query` must be at most 1000 bytes long",
         ));
     }
+
     Ok(())
 }
 
@@ -454,6 +468,7 @@ mod tests {
         for total in 1..=100 {
             source.advance(total);
         }
+
         let updates = subscriptions.updates(&source);
         assert_eq!(updates.len(), 1);
         deliver(updates, &mut replica);
@@ -474,10 +489,12 @@ mod tests {
             send(subscriptions, &subscribe, &source).unwrap();
             deliver(subscriptions.updates(&source), replica);
         }
+
         source.advance(1);
         let (subscriptions, replica) = &mut browsers[0];
         deliver(subscriptions.updates(&source), replica);
         source.advance(2);
+
         let deltas: Vec<_> = browsers
             .iter_mut()
             .map(|(subscriptions, replica)| {
@@ -490,12 +507,14 @@ mod tests {
                 delta
             })
             .collect();
+
         for (_, replica) in &browsers {
             assert_eq!(
                 replica.content(SubscriptionId(1)),
                 Some(&CountingSource::content(2))
             );
         }
+
         let (subscriptions, _) = &mut browsers[0];
         assert!(subscriptions.updates(&source).is_empty());
         assert_eq!(deltas[0].value, deltas[1].value);
@@ -524,6 +543,7 @@ mod tests {
         let (id, subscribe) = replica.subscribe("demo", View::Waits, Some(at));
         send(&mut subscriptions, &subscribe, &source).unwrap();
         assert!(subscriptions.updates(&source).is_empty());
+
         let expected = PastView {
             id,
             cluster: "demo".to_owned(),
@@ -532,6 +552,7 @@ mod tests {
         };
         assert_eq!(subscriptions.take_past_views(), [expected]);
         assert_eq!(subscriptions.take_past_views(), []);
+
         subscriptions.repeat_past_views();
         assert_eq!(subscriptions.take_past_views().len(), 1);
         let (_, journal) = replica.subscribe(
@@ -552,6 +573,7 @@ mod tests {
                 let mut message = update.encode(codec).unwrap();
                 message.copy_to_bytes(message.remaining()).to_vec()
             });
+
             let one = Codec::Postcard.decode(&Message::Binary(binary)).unwrap();
             let other = Codec::Json
                 .decode(&Message::Text(String::from_utf8(text).unwrap()))
@@ -576,6 +598,7 @@ mod tests {
             };
             send(&mut subscriptions, &frame, &source).err()
         };
+
         assert_eq!(
             subscribe(1, "nowhere", View::Overview),
             Some(RefusalCode::UnknownCluster)
@@ -597,6 +620,7 @@ mod tests {
             None,
             "the new view replaces the old one"
         );
+
         assert_eq!(
             subscribe(2, "demo", View::Overview),
             Some(RefusalCode::TooMany)

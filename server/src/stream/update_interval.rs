@@ -66,6 +66,7 @@ impl UpdateInterval {
         self.interval = interval
             .max(cost * Self::COST_FACTOR)
             .clamp(self.min_interval, Self::MAX.max(self.min_interval));
+
         self.due = if self.has_many_browsers() {
             self.next_shared_tick(now)
         } else {
@@ -133,6 +134,7 @@ mod tests {
         let (interval, max_age) = after(1, MS / 100, 1_000);
         assert!(interval <= 100 * MS);
         assert_eq!(max_age, 80 * MS);
+
         let start = Instant::now();
         let mut one = UpdateInterval::new(start);
         let mut other = UpdateInterval::new(start);

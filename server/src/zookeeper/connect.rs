@@ -55,10 +55,12 @@ impl TlsFiles {
                 .add(certificate)
                 .map_err(|error| ("ca", format!("`{}`: {error}", self.ca.display())))?;
         }
+
         let builder = ClientConfig::builder().with_root_certificates(roots);
         let Some((certificate, key)) = &self.client_certificate else {
             return Ok(Arc::new(builder.with_no_client_auth()));
         };
+
         let chain = read_certificates(certificate).map_err(|why| ("certificate", why))?;
         let private_key = read_private_key(key).map_err(|why| ("key", why))?;
         let config = builder.with_client_auth_cert(chain, private_key);
@@ -104,6 +106,7 @@ impl ConnectString {
         if servers.trim().is_empty() {
             return Err("the server is missing; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
         }
+
         let servers = servers
             .split(',')
             .map(|server| Server::parse(server, Self::DEFAULT_PORT))
@@ -132,6 +135,7 @@ fn without_repeated_chroots(text: &str) -> Option<String> {
         Server::parse(server, ConnectString::DEFAULT_PORT).is_ok()
             && (server.contains(':') || *own_chroot == chroot)
     };
+
     let servers: Vec<&str> = parts.iter().map(|(server, _)| server.trim()).collect();
     parts[first + 1..]
         .iter()
@@ -194,9 +198,11 @@ impl Server {
                 "`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"
             ));
         }
+
         if !name.chars().all(Self::is_host_character) {
             return Err(format!("`{text}` is not a host name"));
         }
+
         match port.map_or(Ok(default_port), str::parse) {
             Ok(port @ 1..) => Ok(Self {
                 host: name.to_owned(),
@@ -215,6 +221,7 @@ impl fmt::Display for ConnectString {
             let scheme = if server.tls { "tcp+tls://" } else { "" };
             write!(f, "{comma}{scheme}{server}")?;
         }
+
         if self.chroot.is_root() {
             Ok(())
         } else {

@@ -127,6 +127,7 @@ impl KerberosLogin {
             .map_or_else(|| krb5_conf::find_kdcs(realm), Ok)
             .and_then(|kdcs| parse_kdcs(&kdcs));
         let kdcs = kdcs.map_err(|why| ("kdc", why))?;
+
         Ok(Self {
             name: name.to_owned(),
             realm: realm.to_owned(),
@@ -163,6 +164,7 @@ impl KerberosLogin {
             seq_number: Some(FIRST_SEQUENCE_NUMBER),
             subkey: None,
         })?;
+
         Ok(Exchange {
             service: self.with_realm(&service),
             request,
@@ -195,6 +197,7 @@ impl Exchange {
             .map(|key| Key::new(key.keytype, key.keyvalue))
             .transpose()?;
         let key = subkey.as_ref().unwrap_or(&self.session_key);
+
         Ok(gss_wrap_token(
             key.cipher,
             &key.bytes,

@@ -104,6 +104,7 @@ impl Relay {
         let state = Arc::new(RelayState::default());
         let stop = CancellationToken::new();
         let mut addresses = Vec::new();
+
         for server in options.connect.servers() {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
             addresses.push(listener.local_addr()?);
@@ -117,11 +118,13 @@ impl Relay {
                 max_reply_bytes: options.max_reply_bytes,
                 state: state.clone(),
             };
+
             tokio::spawn(
                 stop.clone()
                     .run_until_cancelled_owned(accept(listener, Arc::new(upstream))),
             );
         }
+
         Ok(Self {
             addresses,
             state,
@@ -137,6 +140,7 @@ impl Relay {
             .servers()
             .zip(&self.addresses)
             .find(|(server, _)| **server == connected)?;
+
         Some(Server {
             host: address.ip().to_string(),
             port: address.port(),
@@ -158,6 +162,7 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
             tracing::warn!(%peer, "rejected another user's connection to ZooKeeper through the console");
             continue;
         }
+
         let upstream = upstream.clone();
         tokio::spawn(async move {
             // The client notices and reports a lost connection.
@@ -264,12 +269,14 @@ impl Upstream {
             if server.buffer().len() < 4 + HEADER_BYTES {
                 client.flush().await?;
             }
+
             let mut length_prefix = [0; 4];
             match server.read_exact(&mut length_prefix).await {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 Err(error) => return Err(error.into()),
             }
+
             let announced = i32::from_be_bytes(length_prefix);
             let length = usize::try_from(announced)
                 .ok()
@@ -287,10 +294,12 @@ impl Upstream {
             } else {
                 &mut []
             };
+
             if xid == EVENT_XID {
                 if !(HEADER_BYTES + event_start.len()..=MAX_EVENT_BYTES).contains(&length) {
                     return Err(RelayError::InvalidReplyLength(announced));
                 }
+
                 server.read_exact(event_start).await?;
                 if self.state.has_recursive_watch.load(Ordering::Relaxed)
                     && !event_start.ends_with(&CHILDREN_CHANGED)
@@ -307,10 +316,12 @@ impl Upstream {
                     .fetch_max(i64::from_be_bytes(zxid), Ordering::Relaxed);
                 self.state.replies.fetch_add(1, Ordering::Relaxed);
             }
+
             client.write_all(&length_prefix).await?;
             client.write_all(&xid).await?;
             client.write_all(&zxid).await?;
             client.write_all(event_start).await?;
+
             let rest = (length - HEADER_BYTES - event_start.len()) as u64;
             if copy_buf(&mut (&mut server).take(rest), &mut client).await? < rest {
                 client.flush().await?;

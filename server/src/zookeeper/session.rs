@@ -226,6 +226,7 @@ impl SessionHandle {
         } else {
             chroot.as_str()
         };
+
         let servers: Vec<_> = relay.addresses.iter().map(ToString::to_string).collect();
         let client = connector
             .connect(&format!("{}{chroot}", servers.join(",")))
@@ -239,6 +240,7 @@ impl SessionHandle {
             }
             error => error,
         })?;
+
         if let Some(error) = failures {
             tracing::warn!(
                 error,
@@ -252,6 +254,7 @@ impl SessionHandle {
             Some(server) => Arc::new(identify(&server).await),
             None => Arc::default(),
         };
+
         Ok(Self {
             client,
             purpose,
@@ -327,6 +330,7 @@ impl SessionHandle {
         )
         .await;
         has_watch.store(watcher.is_ok(), Ordering::Relaxed);
+
         Ok(Watch {
             watcher: watcher?,
             relay: self.relay.state.clone(),
@@ -360,6 +364,7 @@ impl SessionHandle {
             }
             reader.commit().await
         };
+
         Ok(self
             .request(multi_read)
             .await?
@@ -380,6 +385,7 @@ impl SessionHandle {
                 .and_then(|stat| stat.map(ReadResult::Stat).ok_or(Error::NoNode)),
             Read::Children(path) => self.children(path).await.map(ReadResult::Children),
         };
+
         match result {
             Err(error @ (Error::NoNode | Error::NoAuth)) => Ok(ReadResult::Failed(error)),
             result => result,
@@ -493,6 +499,7 @@ impl SessionHandle {
                 Err(zk::MultiWriteError::RequestFailed { source }) => Err(source),
             }
         };
+
         let results = self.request(transaction).await.map_err(|error| {
             match (error, writes.iter().position(Write::needs_3_5)) {
                 // 3.4 cannot decode the whole request.
@@ -534,6 +541,7 @@ impl SessionHandle {
                 }
             }?;
         }
+
         Ok(writer)
     }
 
@@ -590,6 +598,7 @@ impl Watch {
             _ if event.session_state.is_terminated() => return WatchEvent::Ended,
             _ => return WatchEvent::ConnectionChanged,
         };
+
         let previous_zxid = self.relay.backlog.release();
         match ZnodePath::parse(&event.path) {
             Ok(path) => {

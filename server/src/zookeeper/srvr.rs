@@ -49,6 +49,7 @@ async fn query(server: &Server, limit: Duration) -> Option<String> {
     if server.tls {
         return None;
     }
+
     let mut answer = String::new();
     let read = async {
         server
@@ -74,6 +75,7 @@ fn parse_software(answer: &str) -> Option<ServerSoftware> {
         "Zookeeper" => ServerKind::Current,
         _ => return None,
     };
+
     Some(ServerSoftware {
         kind,
         version: Some(version.to_owned()),
@@ -124,6 +126,7 @@ mod tests {
             );
             assert_eq!(parse_requests(&answer), Some(requests), "{name}");
         }
+
         let refusal = "srvr is not executed because it is not in the whitelist.";
         assert_eq!(
             (parse_software(refusal), parse_requests(refusal)),

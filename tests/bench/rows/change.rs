@@ -16,6 +16,7 @@ pub(super) fn rows() -> Vec<Row> {
         ("queue", item_path as fn(u32) -> String, false),
         ("lock", contender_path, true),
     ];
+
     let row = |(what, member_path, ephemeral)| {
         let few = time_per_change(100, member_path, ephemeral);
         let many = time_per_change(100_000, member_path, ephemeral);
@@ -55,6 +56,7 @@ fn record(number: u32, owner: i64) -> Record {
         ephemeral_owner: owner,
         ..Stat::default()
     };
+
     Record {
         stat,
         data: Arc::from(&b"job"[..]),
@@ -71,10 +73,12 @@ fn revision_and_next_tree(
     let path = |number| ZnodePath::parse(&member_path(number)).expect("a path");
     let mut tree = Tree::default();
     tree.put(&path(0).parent().expect("a parent"), Record::default());
+
     let owner = |number: u32| if ephemeral { i64::from(number) + 1 } else { 0 };
     for number in 0..members {
         tree.put(&path(number), record(number, owner(number)));
     }
+
     let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
     let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
     tree.remove(&path(0));

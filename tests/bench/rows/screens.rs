@@ -37,11 +37,13 @@ async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
         browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10))
             .await;
     browser.close().await;
+
     let what = format!(
         "one directory of {} children in the browser",
         format_count(size.znodes_per_directory)
     );
     let frames = &result.scrolled;
+
     Ok(vec![
         Row::new(
             format!("{what}: opened"),
@@ -68,6 +70,7 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
     let _held = browser_speed::create_locks(&connect, count).await;
     let console = seeded_zookeeper::console(&connect, Budget::Default).await;
     memory::wait_for_znodes(&console, 2 * count as u64 + 5, TIMEOUT).await;
+
     let size = browser_speed::site_size(&console).await;
     // A new browser each time, so that nothing is cached.
     let mut cold_loads = Vec::new();
@@ -76,6 +79,7 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
         cold_loads.push(browser_speed::time_cold_load(&console, &browser, count).await);
         browser.close().await;
     }
+
     cold_loads.sort_by(f64::total_cmp);
     let cold = cold_loads[COLD_LOADS / 2];
     let longest = cold_loads[COLD_LOADS - 1];
@@ -86,6 +90,7 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
         browser_speed::watch_busy_list(&connect, &console, &browser, 1_000, measurement_time())
             .await;
     browser.close().await;
+
     let growth = busy.heap.1 as f64 / busy.heap.0.max(1) as f64;
     Ok(vec![
         Row::new(

@@ -19,6 +19,7 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
     let period = Duration::from_millis(10);
     let changes = (measurement_time().as_millis() / period.as_millis() / 2) as usize;
     let result = latency::measure(&zookeeper.connect(), &console, changes, period).await;
+
     let row = |percent: f64, margin: Duration| {
         let frame = result.frame.percentile(percent);
         let watch = result.watch.percentile(percent);
@@ -26,6 +27,7 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
             "one change at 100 a second until its frame, p{percent}; reference: a plain watch"
         );
         let target = format!("at most {} more", format_millis(margin));
+
         Row::new(
             name,
             format_millis(frame),
@@ -37,6 +39,7 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
             Some(frame.as_secs_f64() / watch.as_secs_f64()),
         )
     };
+
     Ok(vec![
         row(50.0, Duration::from_millis(2)),
         row(99.0, Duration::from_millis(10)),
@@ -46,6 +49,7 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
 /// The latency of the stream under load, with and without the recorder.
 pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
     const RUNS: usize = 5;
+
     let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
     let connect = zookeeper.connect();
     let mut locks = many_browsers::ContendedLocks::create(&connect).await;
@@ -54,6 +58,7 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
             .hand_over_locks(1_000, Duration::MAX, &Arc::default())
             .await
     });
+
     // Not a multiple of the interval of the load, so that the samples fall into all of its phases.
     let period = Duration::from_millis(23);
     let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
@@ -66,6 +71,7 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
             )
             .await;
             console.wait_until_live(TIMEOUT).await;
+
             medians.push(
                 latency::measure(&connect, &console, changes, period)
                     .await
@@ -74,10 +80,12 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
             );
         }
     }
+
     load.abort();
     let [with, without] = medians.map(|medians| Quantiles::of(medians).percentile(50.0));
     let ratio = with.as_secs_f64() / without.as_secs_f64();
     let name = "one change beside 1,000 a second until its frame, p50; reference: no recorder";
+
     Ok(vec![
         Row::new(name, format_millis(with), "at most 1.05", ratio <= 1.05)
             .with_reference(format_millis(without), Some(ratio)),
@@ -90,10 +98,12 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
         write_rate::measure_without_console(&zookeeper.connect(), measurement_time() / 4).await;
     let console = seeded_zookeeper::console(&zookeeper.connect(), Budget::Default).await;
     console.wait_until_live(TIMEOUT).await;
+
     let result = write_rate::measure(&zookeeper.connect(), &console, measurement_time()).await;
     let lag = result.lag.percentile(99.0);
     let (early, late) = result.memory.ok_or(super::NO_MEMORY_REPORT)?;
     let growth = late as f64 / early as f64;
+
     Ok(vec![
         Row::new(
             format!(
@@ -142,11 +152,13 @@ pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
         measurement_time() / 2,
     )
     .await;
+
     let what = format!(
         "{} browsers on the list of locks, 1,000 changes a second",
         format_count(browsers)
     );
     let bytes = result.bytes_per_browser.ok_or(super::NO_MEMORY_REPORT)?;
+
     Ok(vec![
         Row::new(
             format!("{what}: processor time"),

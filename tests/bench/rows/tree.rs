@@ -37,6 +37,7 @@ pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
     let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
     drop(whole);
+
     let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
     let size = TreeSize {
         directories,
@@ -64,6 +65,7 @@ async fn compare_with_cache(
         took = took.min(scanned.scan_duration);
         started = started.min(scanned.since_start);
     }
+
     let ratio = cache.took.as_secs_f64() / took.as_secs_f64();
     let count = leaves + directories + 1;
     Row::new(
@@ -103,6 +105,7 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
     let walked = walk_in_own_process(&seeded)?;
     let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
     let complete = scanned.znodes >= (size.leaf_count() + 2) as u64;
+
     Ok(vec![
         Row::new(
             format!(
@@ -132,6 +135,7 @@ pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
     };
     let seeded = SeededZooKeeper::start(size, 1_024).await?;
     let mut times = [Vec::new(), Vec::new()];
+
     for _ in 0..9 {
         times[0].push(walk_in_own_process(&seeded)?);
         let start = Instant::now();
@@ -140,6 +144,7 @@ pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
         times[1].push(start.elapsed());
         assert_eq!(code, Some(0), "{output}");
     }
+
     let [walked, took] = times.map(|times| Quantiles::of(times).percentile(50.0));
     let name =
         "`zooscope locks` on 100,000 znodes, start to exit, p50; reference: plain multi-reads";
@@ -149,6 +154,7 @@ pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
         "under 0.5 s",
         took < Duration::from_millis(500),
     );
+
     Ok(vec![row.with_reference(
         format_seconds(walked),
         Some(took.as_secs_f64() / walked.as_secs_f64()),
@@ -168,6 +174,7 @@ pub(super) async fn large_tree(
     let seeded = SeededZooKeeper::start(size, HEAP_MIB).await?;
     let count = format_count(size.leaf_count());
     let mut rows = Vec::new();
+
     if is_selected("scan") {
         let mut took = Duration::MAX;
         let mut unlimited = Duration::MAX;
@@ -179,12 +186,14 @@ pub(super) async fn large_tree(
                     .await
                     .since_start,
             );
+
             unlimited = unlimited.min(
                 scan::measure(&seeded, Budget::Unlimited, SCAN_TIMEOUT)
                     .await
                     .since_start,
             );
         }
+
         let what = format!("first scan of {count} znodes until live");
         for (name, reference, max_ratio) in [
             ("plain multi-reads", walked, 2.0),
@@ -199,15 +208,18 @@ pub(super) async fn large_tree(
             ));
         }
     }
+
     if is_selected("rescan") {
         rows.push(rescan_row(
             &rescan::measure(&seeded, SCAN_TIMEOUT).await,
             &count,
         ));
     }
+
     if is_selected("search") {
         rows.extend(search_rows(&seeded, &count).await);
     }
+
     if is_selected("impact") {
         let scan_impact::ScanImpact {
             without_console: baseline,
@@ -232,6 +244,7 @@ pub(super) async fn large_tree(
                 1.2,
                 format_millis,
             ));
+
             let is_short = slow.0 < Duration::from_millis(5);
             rows.push(
                 Row::new(what("p99"), format_millis(slow.0), "under 5 ms", is_short)
@@ -239,6 +252,7 @@ pub(super) async fn large_tree(
             );
         }
     }
+
     if is_selected("memory") {
         rows.extend(memory_rows(&seeded, &count).await?);
     }
@@ -305,12 +319,14 @@ async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
     let mut missing = Duration::MAX;
     let mut frequent = Duration::MAX;
     let mut complete = true;
+
     for _ in 0..SCANS {
         let (took, searched) = time_search(&console, "timeout").await;
         missing = missing.min(took);
         complete &= searched >= seeded.size.leaf_count() as u64;
         frequent = frequent.min(time_search(&console, "data:xx").await.0);
     }
+
     [
         Row::new(
             format!("search of {count} znodes for a word that does not occur"),
@@ -353,6 +369,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
         harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
     let empty = harness::Console::start(&empty_zookeeper.connect()).await;
     empty.wait_until_live(SCAN_TIMEOUT).await;
+
     let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10)
         .await
         .ok_or(super::NO_MEMORY_REPORT)?;
@@ -365,6 +382,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     let each = full as f64 / size.leaf_count() as f64;
     let left = size.znodes_per_directory / 100;
     seeded.delete_all_but(left).await;
+
     let remaining = (size.directories * left + size.directories) as u64;
     harness::eventually("the tree has become smaller", SCAN_TIMEOUT, async || {
         let znodes = console.cluster_info().await.info.znodes;
@@ -376,10 +394,12 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
         }
     })
     .await;
+
     let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5)
         .await
         .ok_or(super::NO_MEMORY_REPORT)?;
     let freed = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
+
     Ok(vec![
         Row::new(
             format!("memory for {count} znodes with {BYTES_PER_ZNODE} bytes of data each"),
@@ -412,6 +432,7 @@ fn walk_in_own_process(seeded: &SeededZooKeeper) -> Result<Duration, Box<dyn Err
     let text = String::from_utf8(output.stdout)?;
     let mut words = text.split_whitespace();
     let took: f64 = words.next().ok_or("the process printed nothing")?.parse()?;
+
     let znodes: usize = words
         .next()
         .ok_or("the process printed only one number")?

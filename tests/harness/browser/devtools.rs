@@ -89,6 +89,7 @@ impl Browser {
         let status = response.status();
         let mut reply: Value = response.json().await.expect("JSON");
         assert!(status.is_success(), "chromedriver refused {body}: {reply}");
+
         reply["value"].take()
     }
 }

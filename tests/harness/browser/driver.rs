@@ -36,6 +36,7 @@ impl Driver {
             ],
             hint,
         )?;
+
         let directory = tempfile::Builder::new()
             .prefix("zooscope-browser-")
             .tempdir()
@@ -48,10 +49,12 @@ impl Driver {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log);
+
         // Chromium writes to its home directory.
         command
             .env("HOME", directory.path())
             .env("TMPDIR", directory.path());
+
         // It picks a free IPv6 port, and exits if another test uses the same IPv4 port.
         for _ in 0..3 {
             let mut child =
@@ -63,6 +66,7 @@ impl Driver {
                     .parse()
                     .ok()
             });
+
             if let Some(port) = port.await {
                 return Ok(Self {
                     _child: child,
@@ -72,6 +76,7 @@ impl Driver {
                 });
             }
         }
+
         panic!(
             "chromedriver did not start: {:?}",
             std::fs::read_to_string(log_path)

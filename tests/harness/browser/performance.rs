@@ -39,6 +39,7 @@ impl Browser {
             new MutationObserver(check).observe(document.body, all);
             check();";
         self.script(&script.replace("EXPRESSION", expression)).await;
+
         Stopwatch(self)
     }
 
@@ -57,6 +58,7 @@ impl Browser {
         tokio::time::sleep(span).await;
         self.wait_for_script("return window.timing.done", json!(true))
             .await;
+
         let mut durations: Vec<f64> = self.script_as("return window.timing.durations").await;
         durations.sort_by(f64::total_cmp);
         Frames {

@@ -26,9 +26,11 @@ exec setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all --boundi
 /// Runs the console as `nobody` on a read-only file system.
 pub(super) fn sandbox_command(folder: &Path) -> Command {
     const NOBODY: u32 = 65_534;
+
     assert!(is_root(), "the sandbox needs root for its namespace");
     std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY))
         .expect("root can change the owner");
+
     let mut command = crate::command("unshare");
     command
         .args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"])
@@ -56,17 +58,20 @@ pub(super) async fn spawn(
     if !base_path().is_empty() {
         command.env("ZOOSCOPE__BASE_PATH", base_path());
     }
+
     // Enables failpoints; see `failpoint.rs` of the server.
     command.env("ZOOSCOPE_FAILPOINTS", directory);
     command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(log.expect("a log file"));
+
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
     let url = wait_for_output(&mut child, START_TIMEOUT, |line| {
         line.strip_prefix("listening on ")
             .map(|url| url.trim().to_owned())
     });
+
     let Some(url) = url.await else {
         let log = std::fs::read_to_string(directory.join("console.log")).unwrap_or_default();
         panic!("the console does not listen; its log:\n{log}");
@@ -97,6 +102,7 @@ pub async fn run_command_with_env(
         .expect("the console exits")
         .expect("the console starts");
     let text = [output.stdout, output.stderr].concat();
+
     (
         output.status.code(),
         String::from_utf8_lossy(&text).into_owned(),
@@ -115,11 +121,13 @@ pub fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("ZOOSCOPE_BIN").filter(|path| !path.is_empty()) {
         return PathBuf::from(path);
     }
+
     let test = std::env::current_exe().expect("the path of the test");
     let binary = test
         .parent()
         .and_then(|deps| deps.parent())
         .map(|profile| profile.join("zooscope"));
+
     binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
         panic!(
             "the console is not built: `cargo build --package zooscope` first, or run `make test`"

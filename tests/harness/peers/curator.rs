@@ -21,6 +21,7 @@ pub(super) fn peer_command() -> Result<Command, MissingRequirement> {
     .map_err(|error| {
         MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT)
     })?;
+
     class_path.push(":");
     class_path.push(classes);
     let mut command = java_command(&class_path)?;
@@ -60,11 +61,13 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
             .is_some_and(|extension| extension == "java")
     });
     sources.sort();
+
     let mut hasher = DefaultHasher::new();
     (javac, libraries).hash(&mut hasher);
     for source in &sources {
         fs::read(source)?.hash(&mut hasher);
     }
+
     let test = std::env::current_exe()?;
     let profile = test
         .parent()
@@ -74,6 +77,7 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     if classes.is_dir() {
         return Ok(classes);
     }
+
     let temporary = tempfile::Builder::new()
         .prefix("curator-peer-")
         .tempdir_in(profile)?;
@@ -89,6 +93,7 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
             String::from_utf8_lossy(&output.stderr).into_owned(),
         ));
     }
+
     // Another test may have been faster.
     match fs::rename(temporary.path(), &classes) {
         Err(error) if !classes.is_dir() => Err(error),
@@ -101,6 +106,7 @@ pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
     {
         return Ok(path);
     }
+
     let jars = [
         "curator-recipes",
         "curator-framework",
@@ -120,5 +126,6 @@ pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
             INSTALL_HINT,
         ));
     }
+
     Ok(std::env::join_paths(jars).expect("paths without a colon"))
 }

@@ -29,17 +29,20 @@ pub async fn open_large_directory(
 ) -> DirectoryTiming {
     let parent = directory.rsplit_once('/').map_or("/", |(parent, _)| parent);
     open_screen(browser, console, &format!("tree?path={parent}")).await;
+
     let expand = |path: &str| {
         format!(
             "document.querySelector('[data-testid=tree-row][data-path=\"{path}\"]')\
              .dispatchEvent(new KeyboardEvent('keydown', {{key: 'ArrowRight', bubbles: true}}))"
         )
     };
+
     let row = |path: &str| format!("[data-testid=tree-row][data-path=\"{path}\"]");
     browser.find(&row(parent)).await;
     if browser.count(&row(directory)).await == 0 {
         browser.script(&expand(parent)).await;
     }
+
     browser.find(&row(directory)).await;
     let children = format!(
         "document.querySelectorAll('[data-testid=tree-row][data-path^=\"{directory}/\"]').length >= 5"
@@ -48,6 +51,7 @@ pub async fn open_large_directory(
     let list = "(() => { let at = document.querySelector('[data-testid=tree-row]'); \
                 while (at && at.scrollHeight <= at.clientHeight + 1) at = at.parentElement; return at; })()";
     browser.script(&format!("window.list = {list}")).await;
+
     let scrolled = browser
         .measure_frames(span, &format!("window.list.scrollTop += {SCROLL_STEP}"))
         .await;
@@ -60,6 +64,7 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
         .mkdir(LOCKS_ROOT, &PERSISTENT)
         .await
         .expect("a directory");
+
     let numbers: Vec<usize> = (0..count).collect();
     for numbers in numbers.chunks(250) {
         let mut writer = client.new_multi_writer();
@@ -73,8 +78,10 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
                 .add_create(&contender, b"a worker", &EPHEMERAL)
                 .expect("a valid path");
         }
+
         writer.commit().await.expect("locks are created");
     }
+
     client
 }
 
@@ -108,6 +115,7 @@ pub async fn watch_busy_list(
     let mut locks = ContendedLocks::create(connect).await;
     open_screen(browser, console, "locks").await;
     browser.find("[data-testid=lock-row]").await;
+
     let committed: CommitTimes = Arc::default();
     let early = span / 5;
     let handing_over = async {
@@ -117,6 +125,7 @@ pub async fn watch_busy_list(
             .await;
         changes as f64 / start.elapsed().as_secs_f64()
     };
+
     let measuring = async {
         tokio::time::sleep(early).await;
         let before = browser.heap_bytes().await;
@@ -124,6 +133,7 @@ pub async fn watch_busy_list(
         (frames, (before, browser.heap_bytes().await))
     };
     let (per_second, (frames, heap)) = tokio::join!(handing_over, measuring);
+
     BusyListResult {
         per_second,
         frames,
@@ -151,6 +161,7 @@ pub async fn site_size(console: &Console) -> u64 {
             .expect("a response");
         reply.bytes().await.expect("a body").len() as u64
     };
+
     let get_text = async |path: &str| {
         let reply = HTTP
             .get(console.url(path))
@@ -159,6 +170,7 @@ pub async fn site_size(console: &Console) -> u64 {
             .expect("a response");
         reply.text().await.expect("a body")
     };
+
     let mut size = compressed_size("/").await;
     let mut unparsed = vec![get_text("/").await];
     let mut counted = std::collections::BTreeSet::new();
@@ -173,11 +185,13 @@ pub async fn site_size(console: &Console) -> u64 {
             {
                 continue;
             }
+
             size += compressed_size(path).await;
             if path.ends_with(".js") {
                 unparsed.push(get_text(path).await);
             }
         }
     }
+
     size
 }

@@ -45,6 +45,7 @@ async fn run_cache(mut command: Command) -> CacheTiming {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit());
+
     let mut child = Child::spawn(&mut command).expect("the peer starts");
     let output = child.process().stdout.take().expect("a pipe");
     let text = tokio::task::spawn_blocking(move || std::io::read_to_string(output));
@@ -54,6 +55,7 @@ async fn run_cache(mut command: Command) -> CacheTiming {
         .split_once(' ')
         .expect("milliseconds and a count");
     let took = Duration::from_secs_f64(took.parse::<f64>().expect("a number") / 1_000.0);
+
     CacheTiming {
         took,
         znodes: znodes.parse().expect("a count"),

@@ -34,15 +34,18 @@ pub async fn measure(
         .await
         .expect("the directory is created");
     create_contender(&writer, 0).await;
+
     let mut stream = StreamClient::open(console).await;
     let view = View::Lock {
         path: ZnodePath::parse(LOCK).expect("a path"),
     };
     let id = stream.subscribe(view).await;
+
     let has_members = |content: &Content, members: usize| match content {
         Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == members,
         _ => false,
     };
+
     stream
         .wait_for(id, "the lock is shown", |content| has_members(content, 1))
         .await;
@@ -66,6 +69,7 @@ pub async fn measure(
             }
         }
     });
+
     let (frame_sender, mut frames) = mpsc::channel(16);
     let stream_task = tokio::spawn(async move {
         // The first contender always holds. The number of members shows which change a frame contains.
@@ -87,9 +91,11 @@ pub async fn measure(
     let mut watch = Vec::new();
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     for change in 0..changes {
         ticks.tick().await;
         let sent = Instant::now();
+
         match change % 2 {
             0 => create_contender(&writer, 1 + change / 2).await,
             _ => writer
@@ -97,22 +103,26 @@ pub async fn measure(
                 .await
                 .expect("the waiter is deleted"),
         }
+
         let limit = Duration::from_secs(5);
         let event = tokio::time::timeout(limit, events.recv())
             .await
             .expect("an event in time");
         watch.push(event.expect("an event").duration_since(sent));
+
         let shown = tokio::time::timeout(limit, frames.recv())
             .await
             .expect("a frame in time");
         frame.push(shown.expect("a frame").duration_since(sent));
     }
+
     watch_task.abort();
     stream_task.abort();
     writer
         .delete(&contender_path(0), None)
         .await
         .expect("the holder is deleted");
+
     Latency {
         frame: Quantiles::of(frame),
         watch: Quantiles::of(watch),

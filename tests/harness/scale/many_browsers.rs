@@ -60,12 +60,14 @@ pub async fn measure(
         if found >= LOCKS { Ok(()) } else { Err(found) }
     })
     .await;
+
     let before = console.resident_kib();
     let committed: CommitTimes = Arc::default();
     let frames: SharedFrames = Arc::default();
     let (stop, stopped) = watch::channel(false);
     let lags: Arc<Mutex<Vec<Duration>>> = Arc::default();
     let mut tasks = JoinSet::new();
+
     for number in 0..browsers {
         let mut stream = StreamClient::open(console).await;
         let id = stream.subscribe(view()).await;
@@ -74,6 +76,7 @@ pub async fn measure(
             let committed = committed.clone();
             let lags = lags.clone();
             let mut stopped = stopped.clone();
+
             tasks.spawn(async move {
                 let mut shown = Holders::new();
                 let mut last = Instant::now();
@@ -82,7 +85,9 @@ pub async fn measure(
                         received = stream.next() => if !matches!(received, FrameOutcome::Changed(_)) { continue },
                         _ = stopped.changed() => return (shown, last),
                     }
+
                     let Some(Content::Locks(list)) = stream.content(id) else { continue };
+
                     last = Instant::now();
                     let current = holders(list);
                     let committed = committed.lock();
@@ -99,6 +104,7 @@ pub async fn measure(
             tasks.spawn(collect_frames(stream, frames.clone(), stopped.clone()));
         }
     }
+
     let mut stalled = StreamClient::open(console).await;
     stalled.subscribe(view()).await;
 
@@ -117,6 +123,7 @@ pub async fn measure(
             (locks, changes)
         })
     };
+
     let start = (Instant::now(), console.cpu_time());
     let changed = tokio::task::spawn_blocking(move || changing.join())
         .await
@@ -128,12 +135,15 @@ pub async fn measure(
         (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
         _ => 0.0,
     };
+
     let after = console.resident_kib();
     // Wait for frames that are still on their way.
     tokio::time::sleep(SETTLE_TIME).await;
+
     // Read this first: decoding keeps all processors busy for a while.
     let expected = locks.actual_holders().await;
     stop.send_replace(true);
+
     let mut correct = 0;
     let mut last = ended;
     while let Some(browser) = tasks.join_next().await {
@@ -141,11 +151,13 @@ pub async fn measure(
         correct += usize::from(shown == expected);
         last = last.max(updated_at);
     }
+
     drop(stalled);
     let lag = Quantiles::of(lags.lock().clone());
     let bytes_per_browser = before
         .zip(after)
         .map(|(before, after)| after.saturating_sub(before) * 1_024 / browsers.max(1) as u64);
+
     BrowserLoad {
         per_second: changes as f64 / took,
         cores,
@@ -192,6 +204,7 @@ async fn collect_frames(
             _ => drop(stream.decode(&message).await),
         }
     }
+
     let key: Vec<usize> = received_frames
         .iter()
         .map(|frame| frame.as_ptr().addr())
@@ -199,6 +212,7 @@ async fn collect_frames(
     if let Some(shown) = cache.lock().shown.get(&key) {
         return (shown.clone(), last);
     }
+
     let mut replica = Replica::default();
     let (id, _) = replica.subscribe(CLUSTER, view(), None);
     for frame in received_frames {
@@ -211,6 +225,7 @@ async fn collect_frames(
             "no frame is missing: {received:?}"
         );
     }
+
     let shown = match replica.content(id) {
         Some(Content::Locks(list)) => holders(list),
         _ => Holders::new(),
@@ -252,6 +267,7 @@ impl ContendedLocks {
         for _ in 0..SESSIONS {
             clients.push(seeded_zookeeper::client(connect).await);
         }
+
         let mut locks = Self {
             clients,
             queues: vec![Default::default(); LOCKS],
@@ -266,6 +282,7 @@ impl ContendedLocks {
                 locks.create_contender(lock).await;
             }
         }
+
         locks
     }
 
@@ -295,6 +312,7 @@ impl ContendedLocks {
         let start = Instant::now();
         let mut ticks = interval(CHANGE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
+
         let mut changes = 0;
         let mut lock = 0;
         let locks_per_tick = (rate as f64 * CHANGE_INTERVAL.as_secs_f64() / 2.0).ceil() as usize;
@@ -309,6 +327,7 @@ impl ContendedLocks {
                 let [old, new] = [old, new].map(|name| format!("{}/{name}", lock_path(lock)));
                 changing.push((owner, old, session, new, holder));
             }
+
             let clients = &self.clients;
             let changing =
                 changing
@@ -326,8 +345,10 @@ impl ContendedLocks {
                         created.expect("a contender is created");
                     });
             futures::future::join_all(changing).await;
+
             changes += locks_per_tick * 2;
         }
+
         changes
     }
 
@@ -343,6 +364,7 @@ impl ContendedLocks {
             let first = names.into_iter().min().expect("a holder");
             holders.insert(directory, first);
         }
+
         holders
     }
 }

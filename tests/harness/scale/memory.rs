@@ -22,6 +22,7 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
             since = Instant::now();
         }
     }
+
     console.resident_kib().map(|kib| kib * 1_024)
 }
 

@@ -39,6 +39,7 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
                     .count(),
             };
             let batch: Vec<PendingRead> = pending.drain(..count).collect();
+
             in_flight.push(async move {
                 let mut reader = client.new_multi_reader();
                 for read in &batch {
@@ -52,9 +53,11 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
                 (batch, results)
             });
         }
+
         let Some((batch, results)) = in_flight.next().await else {
             break;
         };
+
         for (read, result) in batch.into_iter().zip(results) {
             match (read, result) {
                 (PendingRead::Data(path), MultiReadResult::Data { stat, .. }) => {
@@ -76,5 +79,6 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
         }
     }
     walked.took = start.elapsed();
+
     walked
 }

@@ -36,12 +36,14 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let proxy = Proxy::start(&seeded.zookeeper.connect()).await;
     let console = seeded_zookeeper::console(&proxy.connect(), Budget::Default).await;
     console.wait_until_live(limit).await;
+
     let client = seeded.client().await;
     let mut stream = StreamClient::open(&console).await;
     let mut views = Vec::new();
     for directory in 0..CHANGES.iter().sum::<usize>() + 3 {
         views.push(stream.load(children_view(directory)).await);
     }
+
     let znodes = console.cluster_info().await.info.znodes;
 
     proxy.cut();
@@ -54,6 +56,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         }
     })
     .await;
+
     let [changed, created, deleted] = CHANGES;
     for directory in 0..changed {
         client
@@ -61,6 +64,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
             .await
             .expect("a write");
     }
+
     for directory in changed..changed + created {
         let path = format!("{}/more", TreeSize::directory(directory));
         client
@@ -68,15 +72,18 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
             .await
             .expect("a creation");
     }
+
     for directory in changed + created..changed + created + deleted {
         client
             .delete(&TreeSize::leaf(directory, 0), None)
             .await
             .expect("a deletion");
     }
+
     proxy.heal();
     let start = Instant::now();
     console.wait_until_live(limit).await;
+
     let live = start.elapsed();
 
     let mut frames = vec![0; views.len()];
@@ -88,12 +95,14 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     {
         frames[received] += 1;
     }
+
     memory::wait_for_znodes(
         &console,
         znodes + created as u64 - deleted as u64,
         Duration::from_secs(1),
     )
     .await;
+
     let unchanged = frames.split_off(changed + created + deleted);
     let page: JournalPage = console
         .get_json(&format!("/clusters/{CLUSTER}/events?limit=1000"))
@@ -104,10 +113,12 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         .rev()
         .find(|event| event.kind == EventKind::Gap);
     let reported = gap.and_then(|gap| number_before(gap.note.as_deref()?, " znodes differ"));
+
     for (directory, id) in views.iter().enumerate().take(changed + created + deleted) {
         let Some(Content::Children(list)) = stream.content(*id) else {
             panic!("a directory is shown")
         };
+
         let correct = match directory {
             _ if directory < changed => list.rows.iter().any(|row| row.data_length == 7),
             _ if directory < changed + created => {
@@ -117,6 +128,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         };
         assert!(correct, "directory {directory} shows its change");
     }
+
     RescanResult {
         recovery_time: live,
         reported_differences: reported,

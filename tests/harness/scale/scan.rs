@@ -21,6 +21,7 @@ pub async fn measure(seeded: &SeededZooKeeper, budget: Budget, limit: Duration) 
     let cluster = console.wait_until_live(limit).await;
     let took = start.elapsed();
     let scan = reported_scan_duration(&console).await;
+
     ScanResult {
         console,
         since_start: took,

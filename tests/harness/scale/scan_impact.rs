@@ -51,6 +51,7 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
             phase.set(Phase::WithoutConsole);
             tokio::time::sleep(span / ROUNDS).await;
             phase.set(Phase::Idle);
+
             while scan_time < span * round / ROUNDS {
                 let console = seeded.console(Budget::Default).await;
                 console.lower_priority();
@@ -63,9 +64,11 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
             }
         }
         stop.cancel();
+
         scan_time / scans
     };
     let (samples, scan) = tokio::join!(measure_requests(&client, &stop, &phase), rounds);
+
     let latency = |phase| {
         let quantiles = |write| {
             let matching = samples
@@ -73,11 +76,13 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
                 .filter(|sample| (sample.phase, sample.write) == (phase, write));
             Quantiles::of(matching.map(|sample| sample.took).collect())
         };
+
         Latency {
             reads: quantiles(false),
             writes: quantiles(true),
         }
     };
+
     ScanImpact {
         without_console: latency(Phase::WithoutConsole),
         during_scan: latency(Phase::DuringScan),
@@ -105,6 +110,7 @@ async fn measure_requests(
         write = !write;
         let before = phase.get();
         let sent = Instant::now();
+
         if write {
             client
                 .set_data(ZNODE, &[b'x'; 64], None)
@@ -113,6 +119,7 @@ async fn measure_requests(
         } else {
             client.get_data(ZNODE).await.expect("a read");
         }
+
         let took = sent.elapsed();
         if phase.get() == before {
             samples.push(Sample {
@@ -122,5 +129,6 @@ async fn measure_requests(
             });
         }
     }
+
     samples
 }

@@ -61,6 +61,7 @@ pub fn server_options(heap_mib: u32) -> Options {
         "-XX:+UseG1GC",
         "-XX:TieredStopAtLevel=4",
     ];
+
     Options {
         heap_mib,
         // Sessions of up to one minute, so that they survive on a busy machine.
@@ -84,6 +85,7 @@ impl SeededZooKeeper {
         for batch in paths.chunks(BATCH_SIZE) {
             create(&client, batch, b"").await;
         }
+
         let data = vec![b'x'; size.data_bytes];
         seeded
             .in_batches(0, async |client, paths| create(client, &paths, &data).await)
@@ -118,10 +120,12 @@ impl SeededZooKeeper {
         for _ in 0..SESSIONS {
             clients.push(self.client().await);
         }
+
         let leaves = (0..self.size.directories).flat_map(|directory| {
             (skipped..self.size.znodes_per_directory)
                 .map(move |number| TreeSize::leaf(directory, number))
         });
+
         let clients = &clients;
         let write = &write;
         stream::iter(leaves)
@@ -161,6 +165,7 @@ pub async fn console(connect: &str, budget: Budget) -> Console {
             u32::MAX
         ),
     };
+
     let cluster =
         format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n");
     Console::start_configured(&format!("{cluster}{budget}")).await

@@ -42,6 +42,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         .mkdir(ROOT, &PERSISTENT)
         .await
         .expect("the directory is created");
+
     let writers = connect_writers(connect).await;
     // Read at the end. Large enough for hours.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
@@ -70,6 +71,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
             .enumerate()
             .map(|(number, client)| write_until_stopped(client, number, &stop, &done)),
     );
+
     let probing = async {
         let mut writes = Vec::new();
         let mut ticks = interval(PROBE_INTERVAL);
@@ -80,16 +82,19 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         }
         writes
     };
+
     let timing = async {
         let start = (Instant::now(), console.cpu_time());
         tokio::time::sleep(span / 5).await;
         let early = console.resident_kib();
         tokio::time::sleep(span - span / 5).await;
+
         let late = console.resident_kib();
         let transactions = done.load(Ordering::Relaxed);
         let took = start.0.elapsed().as_secs_f64();
         let cpu_time = console.cpu_time();
         stop.cancel();
+
         let cores = match (start.1, cpu_time) {
             (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
             _ => 0.0,
@@ -100,6 +105,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
     let ended = Instant::now();
     let last = writes.last().expect("at least one write").0;
     let mut shown: Vec<(i32, Instant)> = Vec::new();
+
     while shown.last().is_none_or(|(version, _)| *version < last) {
         let next = tokio::time::timeout(Duration::from_secs(60), updates.recv()).await;
         shown.push(
@@ -107,19 +113,23 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
                 .expect("the stream is open"),
         );
     }
+
     stream_task.abort();
     // All created znodes are deleted again.
     let znodes = zookeeper::walk(&probe, ROOT).await.len();
+
     let is_complete = async || match console.node(ROOT).await {
         Some(node) if usize::try_from(node.stat.num_children) == Ok(znodes - 1) => Ok(()),
         other => Err(other),
     };
+
     crate::eventually(
         "the mirror is complete",
         Duration::from_secs(60),
         is_complete,
     )
     .await;
+
     let caught_up_after = ended.elapsed();
     let lag = writes.iter().filter_map(|(version, written)| {
         let first = shown.partition_point(|(shown, _)| shown < version);
@@ -127,6 +137,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
             .get(first)
             .map(|(_, at)| at.saturating_duration_since(*written))
     });
+
     let memory = memory.map(|(early, late)| (early * 1_024, late * 1_024));
     WriteRate {
         per_second,
@@ -143,6 +154,7 @@ pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
         .mkdir(ROOT, &PERSISTENT)
         .await
         .expect("the directory is created");
+
     let stop = CancellationToken::new();
     let done = AtomicU64::new(0);
     let writing = join_all(
@@ -151,12 +163,14 @@ pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
             .enumerate()
             .map(|(n, client)| write_until_stopped(client, n, &stop, &done)),
     );
+
     let timing = async {
         // Let the server warm up.
         tokio::time::sleep(span / 2).await;
         let start = Instant::now();
         let before = done.load(Ordering::Relaxed);
         tokio::time::sleep(span / 2).await;
+
         let per_second =
             (done.load(Ordering::Relaxed) - before) as f64 / start.elapsed().as_secs_f64();
         stop.cancel();

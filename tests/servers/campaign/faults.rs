@@ -53,6 +53,7 @@ impl Fault {
         let followers = ensemble.followers().await;
         let leader = ensemble.leader().await;
         let duration = Duration::from_millis(random.pick(DURATION_MS) as u64);
+
         let last = async |target: String| {
             print_line(&format!(
                 "{} {self:?} for {duration:?}: {target}",
@@ -60,6 +61,7 @@ impl Fault {
             ));
             tokio::time::sleep(duration).await;
         };
+
         let servers = |indexes: &[usize]| {
             format!("servers {indexes:?}; {leader} leads, the console uses {own}")
         };
@@ -98,6 +100,7 @@ impl Fault {
                 last(format!("{count} holders and waiters")).await;
             }
         }
+
         ensemble.followers().await;
     }
 }
@@ -120,5 +123,6 @@ async fn hide_members(connect: &str) -> usize {
             }
         }
     }
+
     count
 }

@@ -61,6 +61,7 @@ fn old_early_and_missing_holders_are_impossible() {
         confirmed_ms,
         released_ms,
     };
+
     let turns = [
         turn("b-0000000001", 0, Some(50), Some(52)),
         turn("a-0000000002", 55, None, None),

@@ -24,6 +24,7 @@ pub(crate) fn matching_approval(
         };
         user.own_requests_for_plan(&cluster, &digest)
     });
+
     Effect::new(move || {
         let requests = own_requests.read();
         if let Some(request) = requests
@@ -37,6 +38,7 @@ pub(crate) fn matching_approval(
                 .set(request.ticket.clone().unwrap_or_default());
         }
     });
+
     Memo::new(move |_| {
         let reason = fields.reason.get();
         let ticket = fields.ticket.get();
@@ -71,10 +73,12 @@ pub(crate) fn approval_status(request: &ApprovalBody) -> impl IntoView + use<> {
             text::decision(request).unwrap_or_default(),
         ),
     };
+
     let origin = window().location().origin().unwrap_or_default();
     let route = Route::new(&request.cluster, Page::Approvals).with("id", &request.id);
     let link = format!("{origin}{}", route.href());
     let expires = request.expires;
+
     view! {
         <section
             class=format!("request-state {}", level_class(level))

@@ -53,6 +53,7 @@ pub(crate) fn summary(
         _ if seen.path == review.subject => subject("Znode", &seen),
         _ => subject("Item", &seen),
     });
+
     let mut next = 0;
     let effects = plan
         .effects
@@ -68,6 +69,7 @@ pub(crate) fn summary(
                 sentence(effect)
             }
         });
+
     let effects: Vec<_> = effects.collect();
     view! {
         <ol class="plan-summary" data-testid="plan-course">{first} {effects}</ol>
@@ -86,6 +88,7 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
             .find(|holder| holder.czxid == czxid)
             .cloned()
     });
+
     let name = move || {
         member.read().as_ref().map(member_name).unwrap_or_else(|| {
             let session = || seen.session.map(|session| session.to_string());
@@ -95,6 +98,7 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
                 .unwrap_or_else(|| seen.path.name().to_owned())
         })
     };
+
     let created = seen.created;
     // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
     let held_since = move || {
@@ -110,12 +114,14 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
             .and_then(|lock| lock.held_since);
         Some(tenure.unwrap_or(created))
     };
+
     let client = move || {
         let client = member.read().as_ref()?.client.clone()?;
         Some(
             view! { <span class="mono soft client">{client.clone()} <CopyButton value=client what="address"/></span> },
         )
     };
+
     let label = move || {
         if gone.get() {
             "Held before"
@@ -123,11 +129,13 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
             "Holds now"
         }
     };
+
     let held_for = move || {
         (!gone.get()).then(
             || view! { <span class="plan-time soft">"held for " {elapsed(held_since)}</span> },
         )
     };
+
     view! {
         <li data-testid="plan-holder">
             <span class="marker holds" aria-hidden="true"></span>
@@ -151,6 +159,7 @@ fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> Any
         .into_any(),
         None => view! { <span class="plan-sentence">{prose(&effect.sentence)}</span> }.into_any(),
     };
+
     view! {
         <li data-testid="plan-next">
             <span class="marker waits" aria-hidden="true"></span>
@@ -209,12 +218,14 @@ pub(crate) fn details(
             open.set(true);
         }
     });
+
     let element = NodeRef::<leptos::html::Details>::new();
     let toggled = move |_| {
         if let Some(details) = element.get_untracked() {
             open.set(details.open());
         }
     };
+
     let seen = move || {
         let review = review.read_value();
         let now = stage.with(|stage| match stage {
@@ -224,12 +235,14 @@ pub(crate) fn details(
                 .plan()
                 .and_then(|plan| review.current_identity(&plan.plan).cloned()),
         });
+
         let seen = review.seen.as_ref()?;
         Some(dialog_section(
             "Target",
             identity_table(seen, now.as_ref(), "When opened"),
         ))
     };
+
     // Redraw only if these change, so that a long list keeps its scroll position.
     let others = Memo::new(move |_| {
         let identities = |body: &PlanBody| review.read_value().other_identities(&body.plan);
@@ -238,6 +251,7 @@ pub(crate) fn details(
             other => other.plan().map(|plan| (identities(plan), None)),
         }
     });
+
     let has_no_target = review.with_value(|review| review.seen.is_none());
     let others = move || {
         let (old, now) = others.get()?;
@@ -249,6 +263,7 @@ pub(crate) fn details(
         (!old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty()))
             .then(|| dialog_section(title, znode_table(&old, now.as_deref())))
     };
+
     let rest = move || {
         let plan = plan.read();
         let plan = &plan.as_ref()?.plan;
@@ -262,11 +277,13 @@ pub(crate) fn details(
             .then(|| dialog_section("Effects", sentences(&effects, "effects")));
         Some(view! { {effects} {steps_and_checks(plan)} })
     };
+
     let count = move || {
         plan.read()
             .as_ref()
             .map(|plan| text::plan_size(plan.plan.steps.len(), plan.plan.guards.len()))
     };
+
     let state = move || {
         if changed.get() {
             view! { <span class="warn">{level_mark(Level::Warn)} " Changed since you opened it"</span> }
@@ -275,6 +292,7 @@ pub(crate) fn details(
             view! { <span>{icon(Icon::CHECK)} " Unchanged since you opened it"</span> }.into_any()
         }
     };
+
     view! {
         <details class="technical" node_ref=element prop:open=move || open.get() on:toggle=toggled data-testid="plan-details">
             <summary>

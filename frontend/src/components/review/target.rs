@@ -34,6 +34,7 @@ pub(crate) fn replan_on_change(
         };
         Some((review.cluster.clone(), view))
     });
+
     // Consumers may take an item without changing its znode.
     let queue = use_cluster_view(move || {
         let Review {
@@ -42,6 +43,7 @@ pub(crate) fn replan_on_change(
             subject,
             ..
         } = review.get_value();
+
         match action {
             Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
             _ => Some((
@@ -54,32 +56,39 @@ pub(crate) fn replan_on_change(
             )),
         }
     });
+
     let in_flight = queue.select(move |detail: &QueueDetail| {
         detail.queue.as_ref().and_then(|queue| queue.in_flight)
     });
+
     // Plan again after a connection loss.
     let cluster = expect_context::<ClusterState>();
     let is_connected = Memo::new(move |_| cluster.disabled_reason.with(Option::is_none));
+
     let changes = change_count(move || {
         target.with(|_| ());
         in_flight.get();
         is_connected.get();
     });
+
     let is_plan_shown = move || {
         stage.try_with_untracked(|stage| matches!(stage, Stage::Ready(_) | Stage::Changed(..)))
             == Some(true)
     };
+
     let replan = move || {
         if is_plan_shown() {
             plan();
         }
     };
+
     // Don't wait for a busy lock to become quiet.
     let replan_soon = throttled(replan);
     Effect::new(move || {
         if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {
             return;
         }
+
         // The target is gone, so there is nothing to plan.
         if review.with_value(|review| is_target_gone(target, review)) {
             stage.update(|stage| {
@@ -92,6 +101,7 @@ pub(crate) fn replan_on_change(
         }
     });
     scoped_interval(replan, REFRESH_INTERVAL);
+
     target
 }
 
@@ -106,6 +116,7 @@ fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
     let Some(seen) = &review.seen else {
         return false;
     };
+
     untrack(|| {
         target.with(|content| match content {
             Some(Content::Lock(detail)) => !detail
@@ -126,6 +137,7 @@ pub(crate) fn successor(target: ViewHandle, review: Review) -> Option<Review> {
     let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else {
         return None;
     };
+
     let seen = expected_member(holder);
     Some(Review {
         action: Action::Release(seen.target()),

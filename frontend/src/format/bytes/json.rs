@@ -27,6 +27,7 @@ pub(super) fn indent(text: &str, max: usize) -> String {
             indented.push(character);
             continue;
         }
+
         match character {
             '{' | '[' => {
                 depth += 1;
@@ -53,6 +54,7 @@ pub(super) fn indent(text: &str, max: usize) -> String {
             }
         }
     }
+
     indented
 }
 
@@ -80,6 +82,7 @@ mod tests {
     #[test]
     fn million_levels_are_valid_and_limited() {
         const LEVELS: usize = 1_000_000;
+
         let text = "[".repeat(LEVELS) + &"]".repeat(LEVELS);
         assert!(is_valid(&text, false));
         let indented = indent(&text, 100_000);

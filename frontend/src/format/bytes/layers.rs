@@ -24,6 +24,7 @@ impl ZnodeData {
             self.bytes = item.to_vec();
             self.layers.push("Curator item".to_owned());
         }
+
         while self.layers.len() < MAX_LAYERS
             && let Some((name, bytes, truncated)) = remove_layer(&self.bytes, self.truncated)
         {
@@ -31,6 +32,7 @@ impl ZnodeData {
             self.truncated |= truncated;
             self.layers.push(name.to_owned());
         }
+
         self.layers
             .extend(java_class(&self.bytes).map(|class| format!("Java {class}")));
         self
@@ -59,19 +61,23 @@ fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
     const EXTRA: u8 = 4;
     const NAME: u8 = 8;
     const COMMENT: u8 = 16;
+
     let (&[0x1f, 0x8b, 8, flags, ..], mut rest) = data.split_first_chunk::<10>()? else {
         return None;
     };
+
     if flags & EXTRA != 0 {
         let (length, extra) = rest.split_first_chunk::<2>()?;
         rest = extra.get(usize::from(u16::from_le_bytes(*length))..)?;
     }
+
     for text in [NAME, COMMENT] {
         if flags & text != 0 {
             let end = rest.iter().position(|byte| *byte == 0)?;
             rest = &rest[end + 1..];
         }
     }
+
     if flags & CHECKSUM != 0 {
         rest.get(2..)
     } else {
@@ -96,6 +102,7 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
         );
         read += consumed;
         written += produced;
+
         match status {
             TINFLStatus::Done => break true,
             TINFLStatus::HasMoreOutput if output.len() < MAX_DECOMPRESSED_BYTES => {
@@ -107,6 +114,7 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
         }
     };
     output.truncate(written);
+
     Some((output, !is_complete, data.len().saturating_sub(read)))
 }
 
@@ -181,6 +189,7 @@ mod tests {
             "zlib",
             "hello",
         );
+
         let both = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xab\x98s\xda\xe3\xec\xc9\x93\xec\x0cl:L\xa2\x00D\xfe\x85\xaa\x0d\x00\x00\x00";
         assert_decodes(both, "gzip, zlib", "hello");
         // This has a valid header of zlib.
@@ -214,12 +223,14 @@ mod tests {
         zeros
             .write_all(&vec![0; 64_000_000])
             .expect("it is in memory");
+
         let zeros = zeros.finish().expect("it is in memory");
         let data = ZnodeData {
             bytes: zeros,
             ..ZnodeData::default()
         }
         .decoded();
+
         assert_eq!(
             (data.bytes.len(), data.truncated),
             (MAX_DECOMPRESSED_BYTES, true)
@@ -240,10 +251,12 @@ mod tests {
             (DataFormat::Json, true),
             "{data:?}"
         );
+
         let stored = ZnodeData {
             bytes,
             ..ZnodeData::default()
         };
+
         assert_eq!(
             stored.clone().decoded(),
             stored,
@@ -257,6 +270,7 @@ mod tests {
             for byte in [0, 0x7f, 0xff] {
                 let mut bytes = GZIP.to_vec();
                 bytes[position] = byte;
+
                 for length in [position, GZIP.len()] {
                     let bytes = bytes[..length].to_vec();
                     let data = ZnodeData {

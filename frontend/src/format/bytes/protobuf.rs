@@ -57,8 +57,10 @@ fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) ->
                 _ => text.push_str(&hex(bytes.iter().take(max))),
             },
         }
+
         text.push('\n');
     }
+
     Ok(())
 }
 

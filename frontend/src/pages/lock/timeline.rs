@@ -142,6 +142,7 @@ impl TimelineState {
             if self.range.try_get_untracked() != Some(range) {
                 return;
             }
+
             match response {
                 Ok(timeline) => {
                     self.error.set(None);
@@ -232,6 +233,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
         let load = move || state.load(cluster, path, range);
         scoped_timeout(load, LOAD_DELAY);
     });
+
     // Until a time is selected, the chart follows the present. Longer ranges take the server too long.
     let refresh = move || {
         let is_cheap = state.range.get_untracked().span_ms() <= DAY_MS;
@@ -240,8 +242,10 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             state.show_latest();
         }
     };
+
     scoped_interval(refresh, REFRESH_INTERVAL);
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
+
     // Keep the chart while other data arrives, because it has the focus.
     let content = Memo::new(move |_| {
         let is_empty = state.with(|timeline, _| timeline.contenders.is_empty());
@@ -252,6 +256,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             (Some(true), true) => Content::EmptyTable,
         }
     });
+
     let body = move || match content.get() {
         Content::Loading => skeleton(8),
         Content::Failed(error) => error_state("The timeline is not available", error),
@@ -259,6 +264,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
         Content::Table => untrack(|| contender_table(state)),
         Content::EmptyTable => empty_state(Icon::HISTORY, "No clients", text::NO_CONTENDERS_BODY),
     };
+
     let outdated = move || {
         let error = state
             .error
@@ -268,6 +274,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
         )
     };
+
     view! {
         <div class="timeline" data-testid="timeline">
             {dynamic(move || worst.get().map(|worst| headline(&worst)))}
@@ -287,6 +294,7 @@ fn headline(worst: &WorstHold) -> AnyView {
     let end = worst
         .end
         .map(|end| format!(", then {}", text::contender_end(end)));
+
     view! {
         <div class="timeline-head" data-testid="worst-hold">
             <h2>{text::worst_hold(worst)}</h2>
@@ -301,6 +309,7 @@ fn tools(state: TimelineState) -> AnyView {
         let range = state.range.get();
         text::time_range(range, utc_offset_minutes(range.from))
     };
+
     let long_waits = move || {
         let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten()?;
         Some(legend_entry(
@@ -308,6 +317,7 @@ fn tools(state: TimelineState) -> AnyView {
             &format!("waits over {}", text::round_duration(threshold)),
         ))
     };
+
     view! {
         <div class="timeline-tools">
             {icon_button("Earlier", Icon::BACK, None, move || state.pan(-PAN_SHARE))}
@@ -335,6 +345,7 @@ fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
                 .collect::<Vec<String>>()
         })
     });
+
     let count = Memo::new(move |_| clients.with(Vec::len));
     let kind = ListKind {
         role: "group",
@@ -342,6 +353,7 @@ fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
         label: "Clients, in queue order",
         one_line: true,
     };
+
     let slice = move |range| clients.with(|clients| slice_rows(clients, range));
     let row = move |client: String, _: Signal<usize>| client_lane(state, lanes, client);
     let rows = virtual_rows(
@@ -352,6 +364,7 @@ fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
         slice,
         row,
     );
+
     view! {
         <div
             class="lanes"
@@ -382,23 +395,27 @@ fn holder_lane(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView 
             .chain(late.map(|late| ("worst", bars(range, &[late.span]))))
             .collect::<Vec<_>>()
     };
+
     let names = move || {
         let range = state.range.get();
         state
             .with(|timeline, at| hold_names(timeline, range, at))
             .unwrap_or_default()
     };
+
     let value_text = move || {
         let selected = state.selected();
         let moment = state
             .with(|timeline, _| lock_at(timeline, selected))
             .flatten();
+
         format!(
             "{}: {}",
             short_time(selected),
             text::lock_moment(moment.as_ref())
         )
     };
+
     view! {
         <div class="lane-head">
             <div class="lane axis">
@@ -435,21 +452,25 @@ fn client_lane(state: TimelineState, lanes: Memo<Vec<Lane>>, client: String) -> 
     let lane = latest(move || {
         lanes.with(|lanes| lanes.iter().find(|lane| lane.client == client).cloned())
     });
+
     let shapes = move || {
         let range = state.range.get();
         lane.with(|lane| {
             let Some(lane) = lane else { return Vec::new() };
+
             let shapes = [
                 ("wait", &lane.waits),
                 ("late", &lane.long_waits),
                 ("held", &lane.holds),
             ];
+
             shapes
                 .into_iter()
                 .map(|(class, spans)| (class, bars(range, spans)))
                 .collect()
         })
     };
+
     view! {
         <div class="lane">
             <span class="lane-name"><span class="marker" aria-hidden="true"></span> {name}</span>
@@ -463,11 +484,13 @@ fn handle_key(state: TimelineState, event: &web_sys::KeyboardEvent) {
     if has_modifier(event) {
         return;
     }
+
     let range = state.range.get_untracked();
     let step = |share: f64| {
         let distance = (range.span_ms() as f64 * share) as i64;
         state.select(Timestamp(untrack(|| state.selected()).0 + distance));
     };
+
     match event.key().as_str() {
         "ArrowLeft" => step(-KEY_SHARE),
         "ArrowRight" => step(KEY_SHARE),
@@ -481,6 +504,7 @@ fn handle_key(state: TimelineState, event: &web_sys::KeyboardEvent) {
         _ => return,
     }
     event.prevent_default();
+
     event.stop_propagation();
 }
 
@@ -497,6 +521,7 @@ fn handle_wheel(state: TimelineState, event: &web_sys::WheelEvent) {
     } else {
         return;
     }
+
     event.prevent_default();
 }
 
@@ -521,6 +546,7 @@ fn selected_note(state: TimelineState) -> Option<AnyView> {
     let moment = state.with(|timeline, _| lock_at(timeline, selected))?;
     let description =
         view! { <span class="grow">{text::lock_moment(moment.as_ref())}</span> }.into_any();
+
     Some(selection_note(
         "timeline-note",
         short_time(selected),
@@ -538,6 +564,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
             p99_ms,
             max_ms,
         } = percentiles?;
+
         let value = |millis: u64| view! { <td class="right num">{format_latency(millis)}</td> };
         let values = [p50_ms, p95_ms, p99_ms, max_ms]
             .map(value)
@@ -545,6 +572,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
             .collect_view();
         Some(view! { <tr><th scope="row">{name}</th>{values}</tr> })
     };
+
     let rows = [
         ("Time held", durations.held),
         ("Time waited", durations.waited),
@@ -558,6 +586,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
         .map(|gap| gap.since.max(timeline.from).millis_until(end(gap.until)))
         .sum();
     let missing = (missing > 0).then(|| format!(" ({} without data)", format_duration(missing)));
+
     let left_out = (timeline.left_out > 0).then(|| {
         let clients = text::many(
             u64::from(timeline.left_out),
@@ -566,6 +595,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
         );
         view! { <p class="quiet footnote">{clients} " not in the chart. Zoom in to see them."</p> }
     });
+
     view! {
         <table class="durations" data-testid="durations">
             <thead>
@@ -584,6 +614,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
 /// The newest first. A row opens the moment when its client got the lock or began to wait.
 fn contender_table(state: TimelineState) -> AnyView {
     type Key = (Timestamp, String);
+
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
     let keys = Memo::new(move |_| {
         let keys = state.with(|timeline, _| {
@@ -596,6 +627,7 @@ fn contender_table(state: TimelineState) -> AnyView {
         });
         keys.unwrap_or_default()
     });
+
     let count = Memo::new(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
@@ -607,6 +639,7 @@ fn contender_table(state: TimelineState) -> AnyView {
                     .cloned()
             })?
         });
+
         let open = move || {
             if let Some(contender) = contender.get_untracked() {
                 state
@@ -614,11 +647,13 @@ fn contender_table(state: TimelineState) -> AnyView {
                     .open(contender.acquired.unwrap_or(contender.joined));
             }
         };
+
         view! {
             <div class="row" {..row_attributes("timeline-row", index, open)}>{cells(COLUMNS, contender)}</div>
         }
         .into_any()
     };
+
     let head = column_titles(COLUMNS);
     rows_box(
         "",

@@ -50,6 +50,7 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
             Some(Ok(Node { acl: Some(acl), .. })) => access_list(acl).into_any(),
         })
     };
+
     let opened = RwSignal::new(None::<OpenedAcl>);
     let current = move || fetched.with(|fetched| OpenedAcl::of(fetched.as_ref()?.as_ref().ok()?));
     let path = move || Some(current()?.znode.path);
@@ -57,6 +58,7 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let edit = action_button(EDIT_ACL, path, path, unknown, move |_| {
         opened.set(untrack(current))
     });
+
     let form = move || {
         opened
             .get()
@@ -110,6 +112,7 @@ impl EntryFields {
             permissions,
         } = entry;
         let user = || id.split(':').next().unwrap_or_default().to_owned();
+
         let digest = if scheme == "digest" {
             id.clone()
         } else {
@@ -122,6 +125,7 @@ impl EntryFields {
             "sasl" => ("sasl", id.clone()),
             other => ("", format!("{other}:{id}")),
         };
+
         Self {
             key,
             scheme: RwSignal::new(scheme),
@@ -157,6 +161,7 @@ impl EntryFields {
             }
             scheme => (scheme, name),
         };
+
         Ok(AclEntry {
             scheme: scheme.to_owned(),
             id,
@@ -178,6 +183,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         .zip(&entries)
         .map(|(key, entry)| EntryFields::new(key, entry));
     let rows = RwSignal::new(fields.collect::<Vec<_>>());
+
     let acl = move || {
         let acl = rows
             .read()
@@ -185,12 +191,14 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
             .map(|row| row.entry())
             .collect::<Result<Vec<_>, _>>()?;
         let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
+
         if has_admin {
             Ok(acl)
         } else {
             Err(text::ACL_WITHOUT_ADMIN)
         }
     };
+
     let acl = Memo::new(move |_| acl().map_err(str::to_owned));
     let add = move |_| {
         let entry = AclEntry {
@@ -204,26 +212,31 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         });
         focus_last_entry();
     };
+
     let row = move |key: u32, _| {
         let fields = rows
             .read_untracked()
             .iter()
             .find(|row| row.key == key)
             .copied()?;
+
         let remove = move || {
             rows.update(|rows| rows.retain(|row| row.key != key));
             focus_last_entry();
         };
         Some(entry_row(fields, remove))
     };
+
     let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
     let includes_tree = RwSignal::new(false);
     let path = znode.path.to_string();
     let scope = scope_choice(znode.path.clone(), includes_tree);
+
     let review = move |acl| {
         let Some(route) = router.route_untracked() else {
             return;
         };
+
         let (znode, target, includes_tree) =
             (znode.clone(), znode.target(), includes_tree.get_untracked());
         if includes_tree {
@@ -250,6 +263,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
             reviews.start_next(znode.path.clone(), action, Some(znode));
         }
     };
+
     let content = view! {
         <div class="acl-entries">{keyed_rows(keys, row)}</div>
         <div>
@@ -264,6 +278,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || View::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);
+
     let option = move |value: bool, testid: &'static str, label: AnyView| {
         view! {
             <label class="acl-choice">
@@ -278,6 +293,7 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
             </label>
         }
     };
+
     let choices = move || {
         view! {
             <div class="acl-choices" role="radiogroup" aria-label="Replace the ACL of">
@@ -298,6 +314,7 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
         digest,
         ..
     } = fields;
+
     let input = |label: &'static str,
                  kind: &'static str,
                  hint: &'static str,
@@ -309,11 +326,13 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
             </label>
         }
     };
+
     let password_hint = if digest.with_value(String::is_empty) {
         ""
     } else {
         "Unchanged"
     };
+
     let name_fields = move || match scheme.get() {
         "world" => ().into_any(),
         "password" => view! {
@@ -325,6 +344,7 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
         "sasl" => input("User", "text", "", name).into_any(),
         _ => input("Scheme and ID", "text", "x509:CN=ana", name).into_any(),
     };
+
     let checkbox = |(bit, label): (u32, &'static str)| {
         view! {
             <label class="acl-choice">
@@ -337,6 +357,7 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
             </label>
         }
     };
+
     view! {
         <div class="acl-entry" role="group" aria-label="Entry">
             {select_field("Who", &GRANTEES, scheme, "acl-who")}

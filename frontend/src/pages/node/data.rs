@@ -33,11 +33,13 @@ pub(super) fn data_section(
         Some(Ok(node)) => stored_data(node),
         _ => node.read().as_ref().map(stored_data).unwrap_or_default(),
     };
+
     let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));
     let length = move || {
         let stat = Some(node.read().as_ref()?.stat).filter(|stat| stat.is_known())?;
         Some(format_size(u64::try_from(stat.data_length).unwrap_or(0)))
     };
+
     let download = move || {
         let path = node
             .read()
@@ -48,6 +50,7 @@ pub(super) fn data_section(
         let url = api::node_data_url(&router.cluster(), &path);
         Some(view! { <a class="link" href=url download="" data-testid="download">"Download"</a> })
     };
+
     let content = move || match readable.get() {
         true => data_view(Signal::derive(stored), Some(load_rest)),
         false => view! { <p class="warn footnote">{text::NOT_READABLE}</p> }.into_any(),
@@ -61,6 +64,7 @@ fn stored_data(node: &Node) -> ZnodeData {
         .part_of
         .as_ref()
         .is_some_and(|part| part.queue && part.path != node.path);
+
     ZnodeData {
         bytes: node.data.0.clone(),
         truncated: node.truncated,
@@ -88,6 +92,7 @@ impl ViewState {
         let stored = Memo::new(move |_| stored.get());
         let as_stored = RwSignal::new(false);
         let charset = RwSignal::new(CHARSETS[0]);
+
         let data = Memo::new(move |_| {
             let data = stored.get();
             let data = if as_stored.get() {
@@ -97,6 +102,7 @@ impl ViewState {
             };
             convert_charset(data, charset.get())
         });
+
         let selected_format = RwSignal::new(None::<DataFormat>);
         let format = Memo::new(move |_| {
             let formats = data.with(ZnodeData::formats);
@@ -107,6 +113,7 @@ impl ViewState {
                 .or(formats.first().copied())
                 .unwrap_or(DataFormat::Hex)
         });
+
         let max_text_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
         let rendered = Memo::new(move |_| {
             let max = max_text_bytes.get();
@@ -115,6 +122,7 @@ impl ViewState {
             text.truncate(text.floor_char_boundary(max));
             (text, continues)
         });
+
         Self {
             stored,
             as_stored,
@@ -145,6 +153,7 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     let state = ViewState::new(stored);
     let is_empty = Memo::new(move |_| state.stored.with(|stored| stored.bytes.is_empty()));
     let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
+
     let format_control = move || {
         let options = formats
             .get()
@@ -154,14 +163,17 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
         let choose = move |format| state.select_format(format);
         segmented_control("Format", options, move || state.format.get(), choose)
     };
+
     let has_charsets = Memo::new(move |_| {
         state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable)
     });
     let text = Signal::derive(move || state.rendered.with(|(text, _)| text.clone()));
+
     let content = move || {
         if is_empty.get() {
             return view! { <p class="quiet">"No data."</p> }.into_any();
         }
+
         view! {
             <div class="data-tools">
                 {dynamic(format_control)}
@@ -190,6 +202,7 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
             "Show as stored",
         )
     };
+
     Some(view! {
         <p class="quiet footnote">
             <span data-testid="layers">{label}</span> " "
@@ -209,14 +222,17 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
     if !is_truncated && !is_limited && !text_continues {
         return None;
     }
+
     let can_show_more =
         load_rest.is_some() || (text_continues && state.max_text_bytes.get() < MAX_TEXT_BYTES);
+
     let show_more = move |_| {
         state.max_text_bytes.update(|max| *max *= 4);
         if let Some(load_rest) = load_rest {
             load_rest.run(());
         }
     };
+
     let button = can_show_more.then(|| {
         view! { <button type="button" class="link" data-testid="show-more" on:click=show_more>"Show more"</button> }
     });
@@ -230,6 +246,7 @@ fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoV
     let option = move |(name, _): (&'static str, &'static str)| {
         view! { <option value=name selected=move || charset.get().0 == name>{name}</option> }
     };
+
     let select = move |event| {
         let name = event_target_value(&event);
         charset.set(
@@ -239,6 +256,7 @@ fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoV
                 .unwrap_or(CHARSETS[0]),
         );
     };
+
     view! {
         <select aria-label="Character set" data-testid="charset" on:change=select>
             {CHARSETS.map(option).into_iter().collect_view()}

@@ -48,15 +48,18 @@ impl Editor {
         let original = RwSignal::new(None::<Node>);
         let draft = RwSignal::new(Draft::default());
         let choices = RwSignal::new(Vec::<Choice>::new());
+
         let current = latest(move || {
             let fetched = fetched.read();
             let node = fetched.as_ref()?.as_ref().ok()?;
             (is_open.get() && !node.truncated).then(|| node.clone())
         });
+
         let is_edited = Memo::new(move |_| {
             let is_changed = |node: &Node| draft.read().data().as_ref() != Some(&node.data.0);
             original.read().as_ref().is_some_and(is_changed)
         });
+
         let merge = Memo::new(move |_| {
             let original = original.read();
             let current = current.read();
@@ -68,6 +71,7 @@ impl Editor {
                 .then(|| Merge::new(&original, &theirs, &draft.read()))
                 .flatten()
         });
+
         let chosen = move |region: &MergeRegion| {
             choices
                 .read()
@@ -75,6 +79,7 @@ impl Editor {
                 .find(|choice| choice.region == *region)
                 .map(|choice| choice.text.clone())
         };
+
         let result = Memo::new(move |_| {
             let merged = merge.read().as_ref().map(|merge| merge.result(chosen));
             let draft = merged
@@ -85,12 +90,14 @@ impl Editor {
                 .read()
                 .as_ref()
                 .is_some_and(|node| node.data.0 == data);
+
             match data.len() {
                 _ if is_same => Err("No changes."),
                 0..=SetData::MAX_DATA => Ok(data),
                 _ => Err("The data must not exceed 1 MB."),
             }
         });
+
         let author = RwSignal::new(None);
         let reviewed = RwSignal::new(None);
         let editor = Self {
@@ -108,6 +115,7 @@ impl Editor {
             reviewed,
         };
         Effect::new(move || editor.follow());
+
         editor
     }
 
@@ -116,6 +124,7 @@ impl Editor {
         let Some(node) = self.current.get().filter(|_| self.is_open.get()) else {
             return;
         };
+
         let is_known = |original: &Node| original.stat.mzxid == node.stat.mzxid;
         if self
             .original
@@ -125,6 +134,7 @@ impl Editor {
         {
             return;
         }
+
         if self.reviewed.read_untracked().as_ref() == Some(&node.data.0) {
             self.close();
         } else if self.is_edited.get_untracked() {
@@ -151,16 +161,19 @@ impl Editor {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
+
         let filters = format!(
             "&kind=set_data&cluster={}&path={}",
             encode(&route.cluster, false),
             encode(path.as_str(), true)
         );
+
         spawn_local(async move {
             let entries = api::audit(&filters, None, 20)
                 .await
                 .map(|page| page.items)
                 .unwrap_or_default();
+
             let entry = entries.into_iter().find(|entry| {
                 let changed = entry
                     .identity
@@ -179,6 +192,7 @@ impl Editor {
         let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else {
             return;
         };
+
         self.reviewed.set(Some(data.clone()));
         let seen = expected_node(node);
         let action = Action::SetData(SetData {
@@ -201,6 +215,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
             .ok()
             .map(|node| node.path.clone())
     };
+
     let disabled_reason = move || {
         let fetched = editor.fetched.read();
         let node = match fetched.as_ref() {
@@ -219,10 +234,12 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
         {
             return Some(text::MEMBER_NOT_EDITABLE.to_owned());
         }
+
         let is_large =
             usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
         is_large.then(|| text::TOO_LARGE_TO_EDIT.to_owned())
     };
+
     action_button(EDIT, path, path, disabled_reason, move |_| {
         load_rest.run(());
         editor.is_open.set(true);
@@ -245,10 +262,12 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let field = NodeRef::<Textarea>::new();
     Effect::new(move || set_focus(field.get()));
+
     let disabled_reason = Memo::new(move |_| {
         let deleted = is_deleted
             .get()
             .then(|| "This znode was deleted.".to_owned());
+
         let invalid = || {
             editor
                 .result
@@ -257,20 +276,24 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
                 .err()
                 .map(|reason| (*reason).to_owned())
         };
+
         deleted
             .or_else(|| cluster.disabled_reason.get())
             .or_else(invalid)
     });
+
     let discard = move || {
         editor.close();
         request_animation_frame(|| set_focus(find_element("[data-key='e']")));
     };
+
     let is_text = Memo::new(move |_| editor.draft.read().is_text());
     let changes = move || {
         let current = editor.current.read();
         let result = editor.result.read();
         Some(data_diff(&current.as_ref()?.data.0, result.as_ref().ok()?))
     };
+
     view! {
         <section class="section editor" data-testid="editor" aria-label="Edit data">
             <header class="section-head"><h2>"Edit data"</h2> {dynamic(move || format_label(editor))}</header>
@@ -336,12 +359,14 @@ fn file_button(draft: RwSignal<Draft>) -> impl IntoView {
         let Ok(start) = file.slice_with_f64_and_f64(0.0, SetData::MAX_DATA as f64 + 1.0) else {
             return;
         };
+
         spawn_local(async move {
             if let Ok(buffer) = JsFuture::from(start.array_buffer()).await {
                 let _ = draft.try_set(Draft::new(&js_sys::Uint8Array::new(&buffer).to_vec()));
             }
         });
     };
+
     let choose = move || {
         if let Some(input) = input.get_untracked() {
             // The same file can be chosen again.
@@ -349,6 +374,7 @@ fn file_button(draft: RwSignal<Draft>) -> impl IntoView {
             input.click();
         }
     };
+
     view! {
         <input type="file" hidden=true node_ref=input data-testid="editor-file" on:change=load/>
         {button("editor-choose-file", "Load file", choose)}

@@ -19,6 +19,7 @@ pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
         open.get()
             .then(|| untrack(|| export_dialog(&path, move || open.set(false))))
     };
+
     view! {
         <button type="button" class="button small" data-testid="export" on:click=move |_| open.set(true)>
             "Export…"
@@ -32,6 +33,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let user = expect_context::<CurrentUser>();
     let subscribed_path = path.clone();
     let view = use_view(move || View::Children(ChildRange::first(subscribed_path.clone(), 1)));
+
     let size = move || {
         view.read(|list: &ChildList| {
             let znodes = list.descendants + 1;
@@ -40,6 +42,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
             } else {
                 "with their ACLs"
             };
+
             format!(
                 "{}, {}, {acls}",
                 text::many(znodes, "znode", "znodes"),
@@ -47,6 +50,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
             )
         })
     };
+
     let url = api::export_url(&router.cluster(), path.as_str());
     let origin = window().location().origin().unwrap_or_default();
     let has_tokens = user
@@ -61,6 +65,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
         "curl -fsSOJ {token}{}",
         shell_quote(&format!("{origin}{url}"))
     );
+
     let title = view! { <h2><span>"Export"</span> <span class="mono">{path_text(path.as_str())}</span></h2> };
     let content = view! {
         <div class="card sheet-form plain">

@@ -37,6 +37,7 @@ pub(super) fn values_section(
         };
         load(async move { Some(api::earlier_values(&route.cluster, &path).await) });
     });
+
     // Scroll only once, because the changes are rendered again when the znode changes.
     Effect::new(move |shown: Option<Option<Zxid>>| {
         let selected = selected.get().filter(|_| values.with(Option::is_some));
@@ -47,8 +48,10 @@ pub(super) fn values_section(
                 }
             });
         }
+
         selected
     });
+
     let content = move || {
         let node = fetched.with(|fetched| fetched.as_ref()?.as_ref().ok().cloned());
         let node = node.filter(|_| !is_deleted.get());
@@ -77,33 +80,39 @@ fn changes(
         .into_iter()
         .chain(earlier)
         .collect();
+
     // Each value with the one that it replaced.
     let is_selected = |pair: &[ZnodeValue]| {
         selected
             .is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))
     };
+
     let is_missing = selected.is_some() && !all.windows(2).any(is_selected);
     if all.len() < 2 && !is_missing {
         return None;
     }
+
     let missing = is_missing.then(|| match error {
         Some(error) if error.code() != Some(RefusalCode::NoNode) => {
             text::as_sentence(&error.message())
         }
         _ => text::CHANGE_NOT_KEPT.to_owned(),
     });
+
     let changes = all
         .windows(2)
         .enumerate()
         .filter(|&(index, pair)| index < MAX_CHANGES || is_selected(pair))
         .map(|(_, pair)| change(node.as_ref(), &pair[1], &pair[0], is_selected(pair)))
         .collect_view();
+
     let has_more = all.len() > MAX_CHANGES + 1;
     let content = view! {
         {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{note}</p> })}
         {changes}
         {has_more.then(|| footnote("Older changes are not shown."))}
     };
+
     Some(
         view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }
             .into_any(),
@@ -135,6 +144,7 @@ fn change(
     let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
     let [before, after] = comparable_data(before, after);
     let difference = move || opened.get().then(|| data_diff(&before, &after));
+
     view! {
         <details class="fold" id=is_selected.then_some(SELECTED_ID) open=is_selected on:toggle=move |_| opened.set(true)>
             <summary>{format!("Version {version}")} " " <span class="quiet">{age(modified)}</span></summary>
@@ -169,6 +179,7 @@ fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
     let complete = value.complete;
     let znode = move || Some(path.clone());
     let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());
+
     action_button(
         RESTORE_VALUE,
         znode.clone(),

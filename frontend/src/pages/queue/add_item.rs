@@ -38,11 +38,13 @@ fn put_form(context: QueueContext) -> AnyView {
     let [priority, time, id]: [RwSignal<String>; 3] = Default::default();
     let has_priority = context.supports_priorities();
     let has_time = context.supports_delays();
+
     let has_id = context
         .queue
         .read()
         .as_ref()
         .is_some_and(|queue| queue.kind == QueueKind::Id);
+
     let put = move || {
         let bytes = if base64.get() {
             let draft = Draft {
@@ -56,6 +58,7 @@ fn put_form(context: QueueContext) -> AnyView {
         if bytes.0.len() > Put::MAX_DATA {
             return Err("The data must not exceed 32 KiB.");
         }
+
         let priority = match priority.with(|text| text.trim().to_owned()) {
             text if text.is_empty() => None,
             text => Some(text.parse::<i32>().map_err(|_| "Enter a whole number.")?),
@@ -64,6 +67,7 @@ fn put_form(context: QueueContext) -> AnyView {
         if has_id && id.is_none() {
             return Err("Enter an ID.");
         }
+
         let not_before = time.with(|text| parse_local_time(text)).map(Due::At);
         Ok(Put {
             queue: context.path.get_value(),
@@ -73,8 +77,10 @@ fn put_form(context: QueueContext) -> AnyView {
             id,
         })
     };
+
     let put = Memo::new(move |_| put().map_err(str::to_owned));
     let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
+
     let field =
         |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {
             view! {
@@ -89,6 +95,7 @@ fn put_form(context: QueueContext) -> AnyView {
                 </label>
             }
         };
+
     let formats = vec![(false, "Text"), (true, "Base64")];
     let path = context.path.with_value(ToString::to_string);
     let content = view! {

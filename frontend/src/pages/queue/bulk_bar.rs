@@ -33,11 +33,13 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     let router = expect_context::<Router>();
     let selection = context.selection;
     let filtered = Memo::new(move |_| !filter_text(router).is_empty());
+
     let label = move || match (selection.is_all_selected(), filtered.get()) {
         (true, true) => "All matching items selected".to_owned(),
         (true, false) => "All items selected".to_owned(),
         (false, _) => format!("{} selected", format_number(selection.count() as u64)),
     };
+
     let has_selection = Memo::new(move |_| selection.is_all_selected() || selection.count() > 0);
     let select_all_button = move || {
         (!selection.is_all_selected()).then(|| {
@@ -49,9 +51,11 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
             }
         })
     };
+
     // Keep the buttons while the numbers of the queue change.
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
     let supports_delays = Memo::new(move |_| context.supports_delays());
+
     // Clear the selection when the bulk action has started.
     let bulk_jobs = expect_context::<BulkJobs>();
     Effect::new(move |was_reviewing: Option<bool>| {
@@ -61,6 +65,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         }
         matches!(*dialog, Some(BulkDialog::Review(_)))
     });
+
     let buttons = move || {
         let button = |texts, action| bulk_button(context, texts, action);
         if is_dead_letter_queue.get() {
@@ -70,6 +75,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
             }
             .into_any();
         }
+
         let tail = BulkAction::Requeue {
             priority: None,
             not_before: None,
@@ -78,10 +84,12 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
             priority: None,
             not_before: Some(Due::Now),
         };
+
         let back = BulkAction::GiveBack {
             to: ReturnPosition::Same,
             force: false,
         };
+
         view! {
             {button(["bulk-requeue", "requeue", "Requeue…"], tail)}
             {supports_delays.get().then(|| button(["bulk-now", "requeue", "Make available now…"], now))}
@@ -91,6 +99,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         }
         .into_any()
     };
+
     let bar = move || {
         view! {
             <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="bulk-bar">
@@ -120,6 +129,7 @@ fn bulk_button(
         let Some(route) = router.route_untracked() else {
             return;
         };
+
         let queue = context.path.get_value();
         let select = if untrack(|| context.selection.is_all_selected()) {
             let q = Some(untrack(|| filter_text(router))).filter(|q| !q.is_empty());
@@ -139,12 +149,14 @@ fn bulk_button(
             action: action.clone(),
             select,
         };
+
         bulk_jobs.review(BulkReview {
             cluster: route.cluster,
             subject: queue,
             request,
         });
     };
+
     guarded_button(
         testid,
         label,

@@ -56,6 +56,7 @@ impl QueueContext {
                 members.any(|member| name.is_none_or(|name| member.name() == name))
             })
         };
+
         Memo::new(move |before: Option<&Option<Item>>| match item.get() {
             Some(item) if is_returning(Some(&item.name)) => Some(Item {
                 taken_by: None,
@@ -152,6 +153,7 @@ impl ItemSelection {
         if self.all.get_untracked() {
             return self.all.set(false);
         }
+
         let position = |wanted: &str| order.iter().position(|item| item.name == wanted);
         let from = self
             .anchor
@@ -161,6 +163,7 @@ impl ItemSelection {
             self.selected.update(|selected| drop(selected.remove(name)));
             return;
         };
+
         self.anchor.set_value(Some(name.to_owned()));
         self.selected.update(|selected| match from {
             Some(from) => {
@@ -180,6 +183,7 @@ impl ItemSelection {
         if self.all.get_untracked() {
             return self.all.set(false);
         }
+
         self.selected.update(|selected| {
             if order.iter().all(|item| selected.contains_key(&item.name)) {
                 selected.clear();

@@ -47,6 +47,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
     let actionable = context.actionable_item(item);
     let close = move || context.menu_item.set(None);
     let refuse_taken = |item: &Item| item.taken_by.is_some().then_some(text::ITEM_TAKEN);
+
     let refuse_not_taken = move |item: &Item| match item.taken_by {
         Some(_) => None,
         None if context
@@ -59,6 +60,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
         }
         None => Some("No consumer has taken this item."),
     };
+
     let delete = ["item-delete", "delete", "Delete…"];
     let body = if context.is_dead_letter_queue() {
         let replay = ["item-replay", "replay", "Put back into its queue…"];
@@ -73,6 +75,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
                 Some(action(target))
             })
         };
+
         let give_back = |entry: MenuEntry, to: ReturnPosition| {
             item_choice(context, item, entry, refuse_not_taken, move |target| {
                 Some(Action::GiveBack(GiveBack {
@@ -82,6 +85,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
                 }))
             })
         };
+
         view! {
             {change(["item-tail", "requeue", "Move to the end…"], |target| Action::Requeue(target.into()))}
             {change(["item-head", "requeue", "Move to the front…"], |target| {
@@ -98,12 +102,14 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
         }
         .into_any()
     };
+
     let content = view! {
         <div class="card">
             {dialog_head(view! { <h2 class="mono item-name" title=name.clone()>{name_text(&name)}</h2> }, close)}
             <div class="item-choices">{body}</div>
         </div>
     };
+
     modal(
         "ask",
         "All actions on this item",
@@ -129,6 +135,7 @@ fn item_choice(
                 .map(str::to_owned)
         })
     });
+
     let press = move || {
         let Some(seen) = item.get_untracked().as_ref().map(expected_item) else {
             return;
@@ -153,6 +160,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
             .unwrap_or_default(),
     );
     let number = move || typed.read().trim().parse::<i32>().ok();
+
     let item_reason = move |item: &Item| {
         if !context.supports_priorities() {
             Some("This queue does not support priorities.")
@@ -162,6 +170,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
             number().is_none().then_some("Enter a whole number.")
         }
     };
+
     let entry = ["item-priority", "requeue", "Change priority…"];
     let field = context.supports_priorities().then(|| {
         view! {
@@ -176,6 +185,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
             />
         }
     });
+
     view! {
         <div class="item-with">
             {field}
@@ -199,14 +209,17 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
             missing.then_some("Enter a date and time.")
         }
     };
+
     let now_entry = ["item-now", "requeue", "Make available now…"];
     let time_entry = ["item-time", "requeue", "Delay until this time…"];
+
     let due = |target: Target, due| {
         Some(Action::Requeue(Requeue {
             not_before: Some(due),
             ..target.into()
         }))
     };
+
     let with_time = context.supports_delays().then(|| {
         view! {
             <div class="item-with">
@@ -223,6 +236,7 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
             </div>
         }
     });
+
     view! {
         {item_choice(context, item, now_entry, move |item| item_reason(item, false), move |target| due(target, Due::Now))}
         {with_time}

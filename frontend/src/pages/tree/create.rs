@@ -19,11 +19,13 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let mode = RwSignal::new(CreateMode::Persistent);
     let lifetime = RwSignal::new("1h".to_owned());
     let shown_path = parent.clone();
+
     let request = move || {
         let name = name.read();
         if name.trim().is_empty() {
             return Err("Enter a name.".to_owned());
         }
+
         let path = ZnodePath::parse(&join_path(&parent, name.trim()))
             .map_err(|error| error.to_string())?;
         let mode = match mode.get() {
@@ -36,23 +38,27 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             }
             mode => mode,
         };
+
         Ok(Create {
             path,
             data: Bytes(data.read().clone().into_bytes()),
             mode,
         })
     };
+
     let request = Memo::new(move |_| request());
     let review =
         move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
     let field = NodeRef::<Input>::new();
     focus_field_on_mount(field);
+
     let modes = vec![
         (CreateMode::Persistent, "Persistent"),
         (CreateMode::Sequential, "Sequential"),
         (CreateMode::Container, "Container"),
         (CreateMode::Ttl(0), "TTL"),
     ];
+
     let explanation = move || match mode.get() {
         CreateMode::Persistent => "It exists until it is deleted.",
         CreateMode::Sequential => "ZooKeeper appends a number to its name.",
@@ -61,6 +67,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             "ZooKeeper deletes it if it has no children and has not changed for this time."
         }
     };
+
     let lifetime_field = move || {
         matches!(mode.get(), CreateMode::Ttl(_)).then(|| {
             view! {
@@ -71,6 +78,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             }
         })
     };
+
     let content = view! {
         <label>
             <span>"Name or relative path"</span>
@@ -93,6 +101,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
         </label>
     };
+
     input_dialog(
         "New znode",
         "create",

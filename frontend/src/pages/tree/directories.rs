@@ -61,6 +61,7 @@ impl OpenDirectories {
                 .into_values()
                 .for_each(|window| directories.unsubscribe(window));
         });
+
         directories
     }
 
@@ -69,6 +70,7 @@ impl OpenDirectories {
         let Ok(parent) = ZnodePath::parse(path) else {
             return;
         };
+
         let range = self.listing.with_untracked(|listing| ChildRange {
             query: listing.query_of(path).to_owned(),
             sort: listing.sort,
@@ -79,6 +81,7 @@ impl OpenDirectories {
         let next = self
             .cluster
             .with_value(|cluster| self.stream.subscribe(cluster, View::Children(range), None));
+
         let mut replaced = None;
         self.windows.update(|windows| match windows.get_mut(path) {
             Some(window) => replaced = window.next.replace(next),
@@ -90,6 +93,7 @@ impl OpenDirectories {
                 },
             )),
         });
+
         if let Some(replaced) = replaced {
             self.stream.unsubscribe(replaced);
         }
@@ -142,6 +146,7 @@ impl OpenDirectories {
                 self.load(path, 0, None);
             }
         }
+
         if let Some(path) = &listing.filtered
             && !listing.query.is_empty()
             && !open.contains(path)
@@ -160,6 +165,7 @@ impl OpenDirectories {
         {
             return;
         }
+
         let start = self.with(path, |list| {
             next_window_start(
                 visible,
@@ -168,6 +174,7 @@ impl OpenDirectories {
                 list.total as usize,
             )
         });
+
         if let Some(start) = start.flatten() {
             self.load(path, start, None);
         }
@@ -203,6 +210,7 @@ impl OpenDirectories {
         let paths: Vec<String> = self
             .windows
             .with(|windows| windows.keys().cloned().collect());
+
         let directory = |path: String| {
             let loaded = self.with(&path, |list| Directory {
                 total: list.total as usize,
@@ -220,9 +228,11 @@ impl OpenDirectories {
                 .next
                 .is_some_and(|next| self.stream.has_content(next))
         };
+
         if !self.windows.with(|windows| windows.values().any(is_loaded)) {
             return;
         }
+
         for window in self.windows.write().values_mut() {
             if let Some(next) = window.next.take_if(|next| self.stream.has_content(*next)) {
                 self.stream

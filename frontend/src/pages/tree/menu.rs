@@ -36,6 +36,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let Ok(znode) = ZnodePath::parse(&path) else {
         return ().into_any();
     };
+
     let view = use_view(move || View::Node {
         path: znode.clone(),
     });
@@ -56,18 +57,22 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
                 common_reason.or_else(|| own_reason().map(str::to_owned))
             })
         };
+
     let ephemeral = |node: &Node| {
         node.stat
             .owner()
             .map(|_| "Ephemeral znodes cannot have children.")
     };
+
     let has_children = |node: &Node| (node.stat.num_children > 0).then_some("It has children.");
     let is_empty = |node: &Node| (node.stat.num_children == 0).then_some("It has no children.");
+
     let create = move || {
         let parent = path.get_value();
         close();
         after_dialog_closes(move || dialogs.set(Some(TreeDialog::Create(parent))));
     };
+
     let export = move || {
         let Ok(path) = ZnodePath::parse(&path.read_value()) else {
             return;
@@ -75,12 +80,14 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         close();
         after_dialog_closes(move || dialogs.set(Some(TreeDialog::Export(path))));
     };
+
     let copy = move || {
         spawn_local(async move {
             write_clipboard(&path.get_value()).await;
             close();
         });
     };
+
     let review = move |action: fn(Target) -> Action| {
         move || {
             let Some(seen) = node.read_untracked().as_ref().map(expected_node) else {
@@ -90,6 +97,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
             reviews.start_next(seen.path.clone(), action(seen.target()), Some(seen));
         }
     };
+
     let content = view! {
         <div class="card">
             {dialog_head(title, close)}

@@ -22,6 +22,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         dialogs,
         ..
     } = tree;
+
     let path = StoredValue::new(key.clone());
     let tabindex = move || {
         if *tree.tab_stop.read() == *path.read_value() {
@@ -30,6 +31,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             "-1"
         }
     };
+
     if key.contains('\0') {
         return view! {
             <div class="row" role="treeitem" aria-busy="true" aria-label="Loading" tabindex=tabindex data-row="">
@@ -38,6 +40,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         }
         .into_any();
     }
+
     let depth = ancestors(&key).len();
     let name = key
         .rsplit('/')
@@ -45,11 +48,13 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         .filter(|name| !name.is_empty())
         .unwrap_or("/")
         .to_owned();
+
     let position = Memo::new(move |_| {
         let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
         row.map(|row| (row.index + 1, row.siblings))
             .unwrap_or_default()
     });
+
     let child = latest(move || directories.child(&path.read_value()));
     let is_open = Memo::new(move |_| directories.is_open(&path.read_value()));
     let has_children = Memo::new(move |_| {
@@ -60,6 +65,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
                 .as_ref()
                 .is_some_and(|child| child.num_children > 0)
     });
+
     let is_chosen = Memo::new(move |_| selected.read().as_ref() == Some(&*path.read_value()));
     // The sizes of directories change constantly.
     let own_state = Memo::new(move |_| {
@@ -68,6 +74,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             .as_ref()
             .map(|child| (child.czxid, child.version, child.num_children))
     });
+
     let highlight = highlight_class(move || own_state.track());
 
     let toggle = move || {
@@ -78,12 +85,14 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             directories.load(&path, 0, None)
         }
     };
+
     let choose = move || router.open_beside(Page::Tree(Some(path.get_value())));
     let open_menu = move || {
         // The focus returns to the row.
         focus_row(&path.read_value());
         dialogs.set(Some(TreeDialog::Menu(path.get_value())));
     };
+
     let handle_key = move |event: web_sys::KeyboardEvent| {
         let is_expanded = is_open.get_untracked();
         let can_expand = has_children.get_untracked();
@@ -103,14 +112,17 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             _ => return,
         }
         event.prevent_default();
+
         event.stop_propagation();
     };
+
     let press_arrow = move |event: web_sys::MouseEvent| {
         if has_children.get_untracked() {
             event.stop_propagation();
             toggle();
         }
     };
+
     view! {
         <div
             class="row"

@@ -64,6 +64,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let limit = RwSignal::new(FIRST_ROWS);
     let sort = sort_order();
     let parent_path = parent.to_string();
+
     let view = use_view(move || {
         let query = router.query("q").trim().to_owned();
         let first = ChildRange::first(parent.clone(), limit.get());
@@ -75,12 +76,14 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         };
         View::Children(range)
     });
+
     let names = view.select(move |list: &ChildList| {
         list.rows
             .iter()
             .map(|child| child.name.clone())
             .collect::<Vec<_>>()
     });
+
     let total = view.select(|list: &ChildList| list.total);
     let has_children =
         view.select(move |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0));
@@ -96,6 +99,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         let child = latest(move || view.read(&find).flatten());
         let page = StoredValue::new(Page::Tree(Some(path.clone())));
         let open = move || router.open_beside(page.get_value());
+
         view! {
             <div class="row" {..row_attributes("child-row", index, open)} data-path=path>
                 {cells(COLUMNS, child)}
@@ -103,12 +107,14 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         }
         .into_any()
     };
+
     let sizes = move || {
         view.read(|list: &ChildList| {
             let znodes = text::many(list.descendants, "znode", "znodes");
             format!("{znodes}, {}", format_size(list.subtree_bytes))
         })
     };
+
     let truncated = move || truncated_note(count.get(), total.get());
     let table = move || {
         let rows = grid(
@@ -121,6 +127,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         );
         view! { {rows_box("", count, rows)} {dynamic(truncated)} }
     };
+
     let content = move || {
         section(
             "Children",

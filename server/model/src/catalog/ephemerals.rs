@@ -19,6 +19,7 @@ impl EphemeralIndex {
         let Some(session) = znode.stat().owner() else {
             return;
         };
+
         if self
             .znodes
             .insert((session, znode.stat().ctime, path.clone()))
@@ -32,6 +33,7 @@ impl EphemeralIndex {
         let Some(session) = znode.stat().owner() else {
             return;
         };
+
         if self
             .znodes
             .remove(&(session, znode.stat().ctime, path.clone()))
@@ -48,6 +50,7 @@ impl EphemeralIndex {
         if old.map(key) == new.map(key) {
             return;
         }
+
         if let Some(old) = old {
             self.remove(path, old);
         }

@@ -29,6 +29,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         .and_then(|name| directory.path.child(name).ok())
         .into_iter()
         .collect();
+
     Some(lock_finding(
         directory.path,
         "foreign_child",
@@ -70,12 +71,14 @@ fn false_holder<'a>(
             .foreign_names(kinds)
             .find(|name| sort_key(name, separators) < holder_key)
     };
+
     let has_lower_number = |name: &&str| {
         let number = name
             .rsplit_once('-')
             .and_then(|(_, number)| number.parse::<i32>().ok());
         number.is_some_and(|number| number < holder.sequence)
     };
+
     Some(match kinds.first()? {
         MemberKind::CuratorLock => (by_text_after(&["lock-"])?, "Curator"),
         MemberKind::CuratorReadWrite => (by_text_after(&["__READ__", "__WRIT__"])?, "Curator"),

@@ -14,6 +14,7 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
     if *rule == HolderRule::KazooSemaphore {
         return found;
     }
+
     for members in rule
         .member_kinds(directory)
         .iter()
@@ -24,6 +25,7 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
         found.extend(own);
         found.extend(persistent_contender(directory, rule, members));
     }
+
     found
 }
 
@@ -36,6 +38,7 @@ fn kazoo_object(name: &str) -> Option<&str> {
 /// A holder whose session waits for the same lock.
 fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
     const MAX_SCANNED: usize = 16;
+
     rule.holders(directory, MAX_SCANNED)
         .into_iter()
         .find_map(|holder| {
@@ -47,6 +50,7 @@ fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) ->
                 .find(|own| own.waits_for.is_some())?;
             let (code, severity, sentence) =
                 describe_self_wait(directory, rule, session, &holder, &waiter);
+
             Some(lock_finding(
                 directory.path,
                 code,
@@ -74,6 +78,7 @@ fn describe_self_wait(
         );
         return ("leaked_contender", Severity::Critical, sentence);
     }
+
     // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
     let between = waiter
         .waits_for
@@ -105,11 +110,13 @@ fn leaked_waiter(
     members: &Members,
 ) -> Option<Finding> {
     const MAX_SCANNED: usize = 64;
+
     (rule.member_kind() == Some(MemberKind::KazooLock)).then_some(())?;
     let waiter = |position: &Position| {
         let member = rule.member(directory, &directory.path.child(&position.name).ok()?);
         member.filter(|member| member.waits_for.is_some())
     };
+
     // The names are compared first, because this runs at each change and duplicates are rare.
     let mut own: Vec<(SessionId, &Position)> = Vec::new();
     for (session, position) in members.by_session.iter().take(MAX_SCANNED) {
@@ -127,6 +134,7 @@ fn leaked_waiter(
                 first.name, second.name
             );
             let members = vec![first.path, second.path];
+
             return Some(lock_finding(
                 directory.path,
                 "leaked_contender",
@@ -135,8 +143,10 @@ fn leaked_waiter(
                 members,
             ));
         }
+
         own.push((*session, position));
     }
+
     None
 }
 
@@ -147,9 +157,11 @@ fn persistent_contender(
     members: &Members,
 ) -> Option<Finding> {
     const MAX_SCANNED: usize = 64;
+
     let is_declared = directory
         .declared()
         .is_some_and(|declared| declared.declaration().persistent);
+
     // Hive's are persistent by design.
     if members.persistent_count == 0
         || is_declared
@@ -157,12 +169,14 @@ fn persistent_contender(
     {
         return None;
     }
+
     let is_persistent = |position: &&Position| {
         directory
             .znode
             .child(&position.name)
             .is_some_and(Znode::is_persistent)
     };
+
     let first = members
         .ordered
         .iter()
@@ -173,6 +187,7 @@ fn persistent_contender(
          running.",
         first.name
     );
+
     let members = directory.path.child(&first.name).into_iter().collect();
     Some(lock_finding(
         directory.path,

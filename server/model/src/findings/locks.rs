@@ -18,6 +18,7 @@ pub(crate) fn contended_locks(
         .locks
         .iter()
         .map(|(path, lock)| (path, lock.as_ref()));
+
     locks.filter(|(_, lock)| {
         let changes_hands = matches!(
             lock.kind,
@@ -32,15 +33,18 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(tenure) = state.history.tenures.get(path) else {
             continue;
         };
+
         let severity = state
             .thresholds
             .held
             .severity(state.seconds_since(tenure.since));
         let Some(severity) = severity else { continue };
+
         let holder = state
             .directory(path)
             .and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
+
         let client = describe_member(&holder);
         let held = if tenure.seen {
             format!("{client} has held this lock since {:#}", tenure.since)
@@ -51,6 +55,7 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 tenure.since
             )
         };
+
         let (severity, remark) = election_remark(state, path, lock, severity);
         let sentence = format!("{held}. Other clients are waiting.{remark}");
         found.push(lock_finding(
@@ -68,20 +73,24 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(since) = lock.counts.waiting_since else {
             continue;
         };
+
         let severity = state
             .thresholds
             .waiting
             .severity(state.seconds_since(since));
         let Some(severity) = severity else { continue };
+
         let waiter = state
             .directory(path)
             .and_then(|directory| lock.rule.waiters(&directory, 1).pop());
         let Some(waiter) = waiter else { continue };
+
         let (severity, remark) = election_remark(state, path, lock, severity);
         let sentence = format!(
             "{} has been waiting for this lock since {since:#}.{remark}",
             describe_member(&waiter)
         );
+
         found.push(lock_finding(
             path,
             "waiting_long",
@@ -106,6 +115,7 @@ fn election_remark(
     if !lock.recipe.names.iter().any(is_election) || is_mutex() {
         return (severity, "");
     }
+
     (
         severity.min(Severity::Warn),
         " This is normal for a leader election.",
@@ -128,29 +138,35 @@ fn changes_hands_often(state: &ClusterState, path: &ZnodePath) -> bool {
 pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 1_000;
     const MAX_REPORTED: usize = 10;
+
     let locks = state.catalog.locks.iter();
     for (path, lock) in locks.filter(|(_, lock)| lock.rule == HolderRule::KazooSemaphore) {
         let Some(directory) = state.directory(path) else {
             continue;
         };
+
         let leases = directory.members(MemberKind::KazooLease);
         if leases.is_none_or(|leases| leases.persistent_count == 0) {
             continue;
         }
+
         let severity = if lock.counts.blocked > 0 {
             Severity::Warn
         } else {
             Severity::Info
         };
+
         let is_old = |lease: &Member| {
             let is_persistent = lease.has_stat() && lease.session.is_none();
             is_persistent && state.seconds_since(lease.created) >= state.thresholds.abandoned
         };
+
         let old = lock
             .rule
             .holders(&directory, MAX_SCANNED)
             .into_iter()
             .filter(is_old);
+
         found.extend(old.take(MAX_REPORTED).map(|lease| {
             let sentence = format!(
                 "{} has held a persistent lease since {:#}. It may be abandoned: ZooKeeper keeps the lease when its client dies. If the client is \
@@ -166,9 +182,11 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
 
 pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_HOLDERS: usize = 8;
+
     if state.session_report.clients.is_empty() {
         return;
     }
+
     for (path, lock) in state
         .catalog
         .locks
@@ -178,11 +196,13 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
         let Some(directory) = state.directory(path) else {
             continue;
         };
+
         for holder in lock.rule.holders(&directory, MAX_HOLDERS) {
             let client = state.current_client(holder.session, holder.created);
             let Some(client) = client.filter(|client| client.connected == Some(false)) else {
                 continue;
             };
+
             let end = match client.expires {
                 Some(expires) => format!("at about {expires:#}"),
                 None => "when it times out".to_owned(),
@@ -192,6 +212,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
                  next client gets the lock. Waiting is safer than releasing.",
                 describe_member(&holder)
             );
+
             let members = vec![holder.path];
             found.push(lock_finding(
                 path,
@@ -218,6 +239,7 @@ pub(super) fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
             stalled.lease.name(),
             stalled.since,
         );
+
         let members = vec![stalled.lease.clone()];
         found.push(lock_finding(
             path,

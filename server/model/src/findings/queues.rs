@@ -32,12 +32,14 @@ fn queue_finding(
 /// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
 pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
+
     for (path, orphans) in &state.history.orphans {
         let old = orphans
             .iter()
             .filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
         let Some(first) = old.first() else { continue };
+
         let (items, exist) = if old.len() == 1 {
             ("item is", "exists")
         } else {
@@ -49,6 +51,7 @@ pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
             old.len(),
             first.name(),
         );
+
         found.push(queue_finding(
             path,
             "taken_orphan",
@@ -69,6 +72,7 @@ fn queues_with_work(
             && queue.kind != QueueKind::DeadLetter
             && queue.item_kind != MemberKind::ClickhouseQuery
     });
+
     queues.filter_map(|(path, queue)| {
         Some((
             path,
@@ -112,6 +116,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(item) = first_due(state, queue) else {
             continue;
         };
+
         let (severity, advice) = advice(
             queue,
             "Start a consumer, or find out why it does not take this item.",
@@ -120,6 +125,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             "No item has left this queue since {since}, and there is no sign of a consumer. The first item is {}, created at {}. {advice}",
             item.name, item.created
         );
+
         found.push(queue_finding(
             path,
             "no_consumer",
@@ -140,6 +146,7 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(item) = first_due(state, queue).filter(|item| item.taken_by.is_none()) else {
             continue;
         };
+
         let (severity, advice) = advice(
             queue,
             "Look at its data, and move it to the end of the queue if it blocks a consumer.",
@@ -149,6 +156,7 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
              cannot process it. {advice}",
             item.name
         );
+
         found.push(queue_finding(
             path,
             "stuck_head",
@@ -171,6 +179,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(items) = state.items(queue) else {
             continue;
         };
+
         // All items are examined only if one of them is taken for too long.
         let has_long = queue.taken_items.since.is_some_and(is_long);
         let mut taken: Vec<_> = items
@@ -181,6 +190,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             })
             .collect();
         taken.sort_by_key(|(_, _, stat)| stat.ctime);
+
         for (item, claim, stat) in taken.into_iter().take(MAX_REPORTED) {
             let client = state.current_client(stat.owner(), stat.ctime);
             let is_disconnected = client.is_some_and(|client| client.connected == Some(false));
@@ -189,6 +199,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 (false, true) => ("taken_idle", Severity::Info),
                 (false, false) => continue,
             };
+
             let explanation = match client {
                 _ if is_disconnected => {
                     "The session has no connection; the item is free again when it expires."
@@ -206,6 +217,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 stat.ctime,
                 describe_consumer(state, stat)
             );
+
             found.push(queue_finding(
                 path,
                 code,
@@ -233,10 +245,12 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(queue) = state.queue(path) else {
             continue;
         };
+
         let mut items: Vec<_> = items
             .returning(state.thresholds.returns, state.at)
             .collect();
         items.sort_by_key(|item| (item.since, item.znode.clone()));
+
         for item in items.into_iter().take(MAX_REPORTED) {
             let (severity, sentence) = describe_returning(item);
             let members = queue.items.child(&item.znode.name).into_iter().collect();
@@ -254,6 +268,7 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
 fn describe_returning(item: &ReturningItem) -> (Severity, String) {
     const ADVICE: &str =
         "Look at its data, and move it to the dead letters if it cannot be processed.";
+
     let name = &item.znode.name;
     let times = round_down(item.times);
     let since = item.since;
@@ -263,6 +278,7 @@ fn describe_returning(item: &ReturningItem) -> (Severity, String) {
         );
         return (Severity::Warn, sentence);
     };
+
     let (severity, cause) = if item.is_quick() {
         (
             Severity::Warn,
@@ -302,6 +318,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
     let queue = state
         .queue(&queue_path)
         .filter(|queue| queue.items == *path)?;
+
     let flow = state.history.flows.get(&queue_path)?;
     let directory = state.tree.get(&queue.items)?;
     let bytes = list_bytes(directory);
@@ -313,6 +330,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
     if growth <= 0.0 {
         return None;
     }
+
     let period = match items_left as f64 / growth / 3_600.0 {
         ..1.0 => "an hour",
         1.0..24.0 => "a day",

@@ -17,6 +17,7 @@ pub(super) fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
         if state.watch_analysis.waiting_holders(path).next().is_some() {
             continue;
         }
+
         let stuck_readers = state.stuck_readers(&lock);
         let silent = state
             .watch_analysis
@@ -44,6 +45,7 @@ fn describe_silent(
         lock.member(path)
             .is_some_and(|member| waiter.order(&member).is_lt())
     };
+
     let later = silent.watched.iter().find(is_later);
     let (code, explanation) = match (later, silent.deleted.first()) {
         (Some(later), _) => (
@@ -74,11 +76,13 @@ fn describe_silent(
         describe_member(waiter),
         waiter.name
     );
+
     let watched = later.or(silent.deleted.first());
     let members = std::iter::once(&waiter.path)
         .chain(watched)
         .cloned()
         .collect();
+
     Some(lock_finding(
         lock.directory.path,
         code,
@@ -119,6 +123,7 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
                 };
                 lock.member(holder).filter(is_same)
             });
+
         found.extend(holders.take(MAX_REPORTED).map(|holder| {
             let sentence = format!(
                 "{} looks like the holder, but ZooKeeper's watches show that it waits for another client. So this lock has another \
@@ -139,6 +144,7 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
             .watch_analysis
             .phantoms(lock.directory.path)
             .filter(is_current);
+
         found.extend(phantoms.take(MAX_REPORTED).map(|(path, session)| {
             let sentence = format!(
                 "Session {session} watches {} but has no znode here. Most likely it stopped waiting after a timeout, or it only observes \
@@ -155,6 +161,7 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
 pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const INFO_WATCHERS: usize = 20;
     const WARN_WATCHERS: usize = 100;
+
     for lock in state.watched_locks() {
         let most_watched = lock
             .watches
@@ -166,6 +173,7 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
         else {
             continue;
         };
+
         let severity = if sessions.len() >= WARN_WATCHERS {
             Severity::Warn
         } else {
@@ -177,6 +185,7 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
             sessions.len(),
             path.name()
         );
+
         found.push(lock_finding(
             lock.directory.path,
             "herd",

@@ -80,6 +80,7 @@ impl ReturningItems {
         let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
         let old_items = before.get(&queue.items);
         let new_items = after.get(&queue.items);
+
         let child = |directory: Option<&'_ Znode>, name: &str| {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
@@ -88,6 +89,7 @@ impl ReturningItems {
                 } else {
                     Arc::default()
                 };
+
                 (
                     ZnodeId {
                         czxid: znode.stat().czxid,
@@ -97,6 +99,7 @@ impl ReturningItems {
                 )
             })
         };
+
         let mut created = Vec::new();
         for name in names(&queue.items) {
             let old = child(old_items, name);
@@ -104,20 +107,25 @@ impl ReturningItems {
             if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
                 continue;
             }
+
             if let Some((id, data)) = old {
                 self.item_deleted(queue.item_kind, &id, &data, at);
             }
             created.extend(new);
         }
+
         for (id, data) in created {
             self.item_created(queue.item_kind, id, data, at);
         }
+
         let Some(claims) = &queue.claims else { return };
+
         let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
         for name in names(claims) {
             let Some(old) = claim(before, name) else {
                 continue;
             };
+
             if claim(after, name) != Some(old)
                 && let (Some((item, _)), Some((same, _))) =
                     (child(old_items, name), child(new_items, name))
@@ -143,6 +151,7 @@ impl ReturningItems {
         {
             self.forget_first();
         }
+
         let returned = self
             .returned
             .iter()
@@ -182,6 +191,7 @@ impl ReturningItems {
     fn item_deleted(&mut self, kind: MemberKind, id: &ZnodeId, data: &[u8], at: Timestamp) {
         self.returned.remove(&ItemKey::Znode(id.clone()));
         let Some(hash) = hash(kind, data) else { return };
+
         let key = ItemKey::Data(hash);
         if let Some(item) = self.returned.get_mut(&key) {
             if item.znode == *id && item.away_since.is_none() {
@@ -191,6 +201,7 @@ impl ReturningItems {
             // There were two at the same time, so they are different items with the same data.
             self.returned.remove(&key);
         }
+
         self.departures.insert(hash, at);
         self.departure_order.push_back((at, hash));
         if self.departure_order.len() > MAX_DEPARTURES {
@@ -202,12 +213,14 @@ impl ReturningItems {
         let Some(hash) = hash(kind, &data) else {
             return;
         };
+
         let key = ItemKey::Data(hash);
         let away = match self.returned.get(&key) {
             Some(item) if item.data.as_deref() != Some(&*data) => None,
             Some(item) => item.away_since,
             None => self.departures.remove(&hash),
         };
+
         match away {
             Some(away) => {
                 let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
@@ -239,6 +252,7 @@ impl ReturningItems {
         item.znode = znode.clone();
         item.away_since = None;
         item.last = at;
+
         if item.data.is_some() {
             item.znodes.push_back(znode);
             if item.znodes.len() > MAX_ZNODES_PER_ITEM {

@@ -30,6 +30,7 @@ impl<'a> ReadWrite<'a> {
         else {
             return Vec::new();
         };
+
         let session = self
             .directory
             .znode
@@ -38,6 +39,7 @@ impl<'a> ReadWrite<'a> {
         let own = session
             .into_iter()
             .flat_map(|session| self.directory.members.owned_by(session));
+
         // The number shows it even if the owners are unknown.
         let next = self
             .directory
@@ -76,6 +78,7 @@ impl<'a> ReadWrite<'a> {
                 .directory
                 .member(position, position.mode, MemberState::Holding, None);
         }
+
         let watched = match (position.mode, self.readers) {
             (LockMode::Read, ReaderRule::Nearest) => {
                 members.writers.range(..position.clone()).next_back()
@@ -96,6 +99,7 @@ impl Contenders for ReadWrite<'_> {
             None => self.directory.members.leading_readers,
         };
         let blocked = self.directory.members.len().saturating_sub(held);
+
         LockCounts {
             held_by: saturating_u32(held),
             blocked: saturating_u32(blocked),
@@ -107,12 +111,14 @@ impl Contenders for ReadWrite<'_> {
         let members = self.directory.members;
         let downgraded = self.downgraded();
         let readers = members.ordered.iter().take(members.leading_readers);
+
         // Either a writer holds with its downgraded readers, or the leading readers do.
         let holders = self
             .holding_writer()
             .into_iter()
             .chain(downgraded.iter().copied())
             .chain(readers);
+
         holders
             .take(limit)
             .filter_map(|position| self.to_member(position, &downgraded))
@@ -124,6 +130,7 @@ impl Contenders for ReadWrite<'_> {
         let Some(writer) = self.directory.members.first_writer() else {
             return Vec::new();
         };
+
         let downgraded = self.downgraded();
         let waiting = self.directory.members.ordered.range(writer.clone()..);
         let waiting = waiting

@@ -101,6 +101,7 @@ impl Contenders for Semaphore<'_> {
             .as_ref()
             .map_or(0, |leases| leases.members.len());
         let queued = self.queue.as_ref().map_or(0, |queue| queue.members.len());
+
         LockCounts {
             held_by: saturating_u32(leases - usize::from(self.pending().is_some())),
             blocked: saturating_u32(queued),

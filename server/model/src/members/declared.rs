@@ -64,6 +64,7 @@ impl DeclaredRecipe {
             identity,
             ..
         } = &declaration;
+
         let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if !(1..=64).contains(&name.len()) || !name.chars().all(is_name_char) {
             return Err(DeclarationError::invalid(
@@ -71,15 +72,18 @@ impl DeclaredRecipe {
                 "use 1 to 64 letters, digits, '-', '_' and '.'",
             ));
         }
+
         let path = PathPattern::parse(&declaration.path)
             .map_err(|error| DeclarationError::invalid("path", error.to_string()))?;
         regex("members", &declaration.members)?;
+
         let members = regex("members", &format!("^(?:{})$", declaration.members))?;
         let readers = declaration
             .readers
             .as_deref()
             .map(|text| regex("readers", text))
             .transpose()?;
+
         let group = |name: &str| members.capture_names().flatten().any(|group| group == name);
         let is_numbered = group("sequence");
         let has_priority = group("priority");
@@ -129,6 +133,7 @@ impl DeclaredRecipe {
                 "a JSON pointer must be empty or begin with '/', for example `/owner/host`",
             ),
         ];
+
         match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
             Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
             None => Ok(Self {
@@ -166,6 +171,7 @@ impl DeclaredRecipe {
         } else {
             0
         };
+
         let primary = match self.declaration.kind {
             DeclaredKind::PriorityQueue => number("priority")?,
             _ if self.is_numbered => 0_i64,
@@ -177,10 +183,12 @@ impl DeclaredRecipe {
             mode: self.mode(name),
             name: name.clone(),
         };
+
         let kind = self.member_kind();
         let shape = ItemNameShape::Plain;
         let session = znode.stat().owner();
         let is_persistent = znode.is_persistent();
+
         Some(ClassifiedChild {
             kind,
             shape,
@@ -196,6 +204,7 @@ impl DeclaredRecipe {
                 .as_ref()
                 .is_some_and(|readers| readers.is_match(name))
         };
+
         match self.declaration.kind {
             DeclaredKind::ReadWrite if is_reader() => LockMode::Read,
             DeclaredKind::ReadWrite => LockMode::Write,
@@ -251,6 +260,7 @@ impl Declarations {
             return Err(DeclarationError::invalid("name", reason));
         }
         self.0.push(Arc::new(declared));
+
         Ok(self)
     }
 
@@ -290,10 +300,12 @@ impl Declarations {
                 if next.iter().all(|progress| progress.is_dead_end()) {
                     continue;
                 }
+
                 if let Ok(path) = path.child(name) {
                     open.push((path, child, next));
                 }
             }
+
             let matches = patterns()
                 .zip(&progress)
                 .any(|(pattern, progress)| pattern.accepts(*progress));
@@ -301,6 +313,7 @@ impl Declarations {
                 found.insert(path);
             }
         }
+
         found
     }
 }
@@ -309,12 +322,14 @@ fn regex(key: &'static str, text: &str) -> Result<Regex, DeclarationError> {
     const MAX_CHARS: usize = 512;
     /// The maximum size of a compiled regular expression.
     const MAX_BYTES: usize = 1 << 20;
+
     let too_large = format!(
         "the regular expression is too large; use at most {MAX_CHARS} characters and smaller repetitions"
     );
     if text.chars().count() > MAX_CHARS + "^(?:)$".len() {
         return Err(DeclarationError::invalid(key, too_large));
     }
+
     RegexBuilder::new(text)
         .size_limit(MAX_BYTES)
         .build()

@@ -36,6 +36,7 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         }
         _ => {}
     }
+
     // The lengths and tags of a short protocol buffer are control characters, which are valid UTF-8.
     let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
     let is_text =
@@ -51,6 +52,7 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
             .and_then(displayable)
             .or_else(|| displayable(text));
     }
+
     // kazoo's semaphore passes the `repr` of the identifier's bytes to its inner lock.
     match python_bytes(text).filter(|_| kind == MemberKind::KazooLock) {
         Some(inner) => displayable(&inner),
@@ -79,6 +81,7 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     ) {
         return Some(format!("{name} ({host}:{port})"));
     }
+
     let client = JSON_FIELDS.iter().find_map(|key| field(&json, key))?;
     Some(
         match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
@@ -99,12 +102,14 @@ fn hive_client(text: &str) -> Option<String> {
     time.bytes()
         .all(|byte| byte.is_ascii_digit())
         .then_some(())?;
+
     let (statement, client) = rest.rsplit_once(':')?;
     let client = if client.is_empty() {
         "unknown client"
     } else {
         client
     };
+
     Some(format!(
         "{client}, query {query} ({mode}): {}",
         statement.trim()
@@ -121,6 +126,7 @@ fn python_bytes(text: &str) -> Option<String> {
     let inner = quoted.strip_prefix(quote)?.strip_suffix(quote)?;
     let mut bytes = Vec::with_capacity(inner.len());
     let mut rest = inner.as_bytes();
+
     while let [first, after @ ..] = rest {
         rest = after;
         let byte = match (first, after) {
@@ -141,6 +147,7 @@ fn python_bytes(text: &str) -> Option<String> {
         };
         bytes.push(byte);
     }
+
     String::from_utf8(bytes).ok()
 }
 
@@ -191,6 +198,7 @@ pub(crate) fn displayable(text: &str) -> Option<String> {
         if length + width > MAX_CHARS {
             break;
         }
+
         length += width;
         if escaped {
             shown.extend(c.escape_unicode());
@@ -198,6 +206,7 @@ pub(crate) fn displayable(text: &str) -> Option<String> {
             shown.push(c);
         }
     }
+
     (!shown.is_empty()).then_some(shown)
 }
 
@@ -219,6 +228,7 @@ mod tests {
             (b"a\x1b[31m", Some("a\\u{1b}[31m")),
             (b"\xff\xfe", None),
         ];
+
         for (data, shown) in cases {
             assert_eq!(
                 decode_identity(MemberKind::KazooLock, "", data).as_deref(),
@@ -226,6 +236,7 @@ mod tests {
                 "{data:?}"
             );
         }
+
         assert_eq!(
             decode_identity(MemberKind::CuratorLock, "", b"__REVOKE__"),
             None
@@ -245,6 +256,7 @@ mod tests {
                 .count(),
             200
         );
+
         assert_eq!(
             decode_identity(MemberKind::CuratorLock, "", &"aé".as_bytes()[..2]).as_deref(),
             Some("a")
@@ -258,33 +270,39 @@ mod tests {
             let node = decode_identity(MemberKind::SolrCandidate, name, b"");
             assert_eq!(node.unwrap(), "10.0.0.1:8983_solr-core_node2");
         }
+
         let hive = b"hive_2026_1:1795473142000:EXPLICIT:lock table t: shared:10.0.0.5";
         assert_eq!(
             decode_identity(MemberKind::HiveLock, "", hive).unwrap(),
             "10.0.0.5, query hive_2026_1 (EXPLICIT): lock table t: shared"
         );
+
         let controller = br#"{"version":1,"brokerid":1,"timestamp":"1795473142000"}"#;
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "controller", controller).unwrap(),
             "broker 1"
         );
+
         let broker =
             br#"{"features":{},"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#;
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "1", broker).unwrap(),
             "1 (kafka-1:9092)"
         );
+
         let lease = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "lease_holder", lease).unwrap(),
             "holder-A"
         );
+
         // Hadoop's ActiveNodeInfo: nameservice 1, namenode 2, host 3, port 4, ZKFC's port 5.
         let hadoop = b"\n\x09mycluster\x12\x03nn1\x1a\x06host-1 \xd4>(\xd3>";
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "", hadoop).unwrap(),
             "mycluster nn1 host-1 8020 8019"
         );
+
         // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server name, version }.
         let hbase = b"\xff\0\0\0\x02idPBUF\n\x0e\n\x06host-1\x10\x80\xfd\x03\x18\x07";
         assert_eq!(
@@ -295,6 +313,7 @@ mod tests {
             decode_identity(MemberKind::Ephemeral, "", b"\n\x02ab"),
             Some("ab".to_owned())
         );
+
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "", b"\nplain\n"),
             Some("plain".to_owned())

@@ -24,16 +24,19 @@ pub(super) fn classify(
 ) -> Option<ClassifiedChild> {
     let last = *name.as_bytes().last()?;
     let session = znode.stat().owner();
+
     // Persistent members end with a digit or are kazoo semaphore leases. Most znodes are neither, so skip them early.
     if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
         return None;
     }
+
     let child = NamedZnode {
         directory,
         name,
         znode,
         session,
     };
+
     match name.as_bytes()[0] {
         // Other names with a guid are those of Curator's `PersistentNode`, which does not contend.
         b'_' if name.starts_with("_c_") => return child.protected(),
@@ -205,6 +208,7 @@ impl NamedZnode<'_> {
             mode,
             name: self.name.clone(),
         };
+
         let session = self.session;
         let is_persistent = self.znode.is_persistent();
         ClassifiedChild {
@@ -250,6 +254,7 @@ impl NamedZnode<'_> {
                 Some(self.member(kind, mode, 0, sequence::parse(rest.strip_prefix(infix)?)?))
             });
         }
+
         let (_, rest) = rest.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
         let number = sequence::parse(rest.strip_prefix("-lock-")?)?;
         Some(self.member(MemberKind::GoLock, LockMode::Exclusive, 0, number))
@@ -269,6 +274,7 @@ impl NamedZnode<'_> {
         if let Some(number) = rest.strip_prefix("__rlock__") {
             return lock(number, LockMode::Read);
         }
+
         match rest {
             // Salt makes them persistent.
             "" => Some(self.member(
@@ -319,6 +325,7 @@ impl NamedZnode<'_> {
         if let Some(number) = self.name.strip_prefix("qnr-") {
             return Some(item(MemberKind::SolrResponse, 0, sequence::parse(number)?));
         }
+
         let rest = self.name.strip_prefix("queue-")?;
         let data = self.znode.data();
         let is_framed = self.session.is_none() && data.starts_with(&Item::CURATOR_FRAME);
@@ -327,6 +334,7 @@ impl NamedZnode<'_> {
             let number = sequence::parse(&rest[rest.len() - 10..])?;
             return Some(item(MemberKind::CuratorGrown, 0, number));
         }
+
         let (shape, primary, number) = parse_curator_item(rest)?;
         let kind = if self.is_claim() {
             MemberKind::CuratorItemLock
@@ -337,6 +345,7 @@ impl NamedZnode<'_> {
         } else {
             return None;
         };
+
         Some(ClassifiedChild {
             shape,
             ..item(kind, primary, number)
@@ -352,6 +361,7 @@ impl NamedZnode<'_> {
         {
             return self.unnumbered_member(MemberKind::LedgerLock);
         }
+
         let (label, number) = sequence::split(self.name)?;
         if let Some((_, lifetime, kind, mode)) =
             KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label)
@@ -370,9 +380,11 @@ impl NamedZnode<'_> {
             };
             return is_valid.then(|| self.member(*kind, *mode, 0, number));
         }
+
         if !self.may_be_ephemeral() {
             return None;
         }
+
         let (kind, mode) = label_with_session(label, self.znode)
             .or_else(|| aiozk_label(label))
             .or_else(|| other_label(label))
@@ -391,6 +403,7 @@ impl NamedZnode<'_> {
         if let Some(("job", number)) = job.filter(|_| self.may_be_ephemeral()) {
             return Some(self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
         }
+
         self.session?;
         // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
         let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
@@ -410,6 +423,7 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
         Some(session) => text == format(session.0),
         None => text.len() >= 16 && i128::from_str_radix(text, radix).is_ok(),
     };
+
     let is_decimal_owner = |text: &str| is_owner(text, 10, |session| session.to_string());
 
     if let Some(owner) = label.strip_prefix("x-") {
@@ -417,6 +431,7 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
         if owner.len() == 16 && is_owner(owner, 16, |session| format!("{session:016x}")) {
             return Some((MemberKind::NativeLock, LockMode::Exclusive));
         }
+
         // `WriteLock` writes these two bytes into each of its znodes. Other programs use its names without them.
         let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
         let kind = if is_write_lock {
@@ -440,6 +455,7 @@ fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
     if guid.len() != 32 || !is_hex(guid) || label.is_empty() {
         return None;
     }
+
     Some(match label {
         "lock" => (MemberKind::AiozkLock, LockMode::Exclusive),
         "read" => (MemberKind::AiozkReadWrite, LockMode::Read),
@@ -479,6 +495,7 @@ fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
             .and_then(|digits| i64::from_str_radix(digits, 16).ok())
             .unwrap_or(0)
     };
+
     if let Some((field, number)) = rest
         .strip_prefix('|')
         .and_then(|rest| rest.rsplit_once('|'))
@@ -493,6 +510,7 @@ fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
     if let Some(number) = sequence::parse(rest) {
         return Some((ItemNameShape::Plain, sort_key(), number));
     }
+
     let (priority, number) = rest.split_at_checked(9)?;
     let is_priority = matches!(priority.as_bytes()[0], b'0' | b'1') && is_upper_hex(&priority[1..]);
     is_priority.then(|| {

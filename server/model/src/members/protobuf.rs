@@ -35,6 +35,7 @@ fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
         if tag >> 3 == 0 {
             return None;
         }
+
         match tag & 7 {
             0 => {
                 let number = read_varint(&mut data)?;
@@ -54,6 +55,7 @@ fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
             _ => return None,
         }
     }
+
     Some(())
 }
 
@@ -64,6 +66,7 @@ fn read_value(field: &[u8], values: &mut Vec<String>, depth: usize) {
     if let Some(text) = text.filter(|text| !text.is_empty()) {
         return values.push(text.to_owned());
     }
+
     let before = values.len();
     if depth > 0 && read(field, values, depth - 1).is_none() {
         values.truncate(before);

@@ -9,6 +9,7 @@ pub(crate) fn parse(text: &str) -> Option<i32> {
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
+
     match (digits.len() == text.len(), digits.len()) {
         (true, 10) | (false, 9) => text.parse().ok(),
         (false, 10) if !digits.starts_with('0') => text.parse().ok(),
@@ -41,6 +42,7 @@ mod tests {
         assert_eq!(parse("2147483647"), Some(i32::MAX));
         assert_eq!(parse("-000000001"), Some(-1));
         assert_eq!(parse("-2147483648"), Some(i32::MIN));
+
         for wrong in [
             "",
             "7",

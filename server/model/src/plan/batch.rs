@@ -30,6 +30,7 @@ pub fn plan_tree_part(
     let Action::Batch(batch) = action else {
         return Err(bad_request("a subtree is changed in batches"));
     };
+
     let draft = combine(&batch.actions, |action| match action {
         Action::Delete(target) => subtree::delete_part(state, target),
         Action::SetAcl(action) => set_acl::set_acl_part(state, action),
@@ -49,12 +50,14 @@ fn combine(
         what: "the number of items".to_owned(),
         expected: actions.len().to_string(),
     };
+
     // ZooKeeper has no transactions for ACLs.
     let is_transaction = !matches!(first, Action::SetAcl(_));
     let guard = match is_transaction {
         true => "Each znode has the listed czxid, owner and data version.",
         false => "Each znode has the listed czxid and ACL version.",
     };
+
     let mut draft = Draft::new(ZnodePath::root(), confirm);
     draft.guards.push(PlanMessage::new("each_as_seen", guard));
     let mut known = BTreeSet::new();
@@ -70,6 +73,7 @@ fn combine(
                 "each of the `actions` must have a different znode",
             ));
         }
+
         let plan = plan(action)?;
         if draft.identities.is_empty() {
             draft.subject = plan.subject.clone();
@@ -77,6 +81,7 @@ fn combine(
         while !plan.subject.is_within(&draft.subject) {
             draft.subject = draft.subject.parent().unwrap_or_default();
         }
+
         for step in plan.steps {
             let is_known =
                 matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);
@@ -84,6 +89,7 @@ fn combine(
                 draft.steps.push(step);
             }
         }
+
         draft.identities.extend(plan.identities);
         for warning in plan.warnings {
             if !draft
@@ -95,6 +101,7 @@ fn combine(
             }
         }
     }
+
     if is_transaction {
         draft.effects.push(PlanMessage::new(
             "all_or_none",
@@ -104,6 +111,7 @@ fn combine(
             ),
         ));
     }
+
     Ok(draft)
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Stri
             cure.reason,
         ))
     };
+
     find_cures(state, lock)
         .into_iter()
         .filter_map(with_target)
@@ -43,16 +44,19 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
              before 2.9 that waits for a later writer",
         )
     };
+
     let (lock_path, lock) = state.lock_of(&target.path).ok_or_else(no_cure)?;
     if let Some(reason) = lock.recipe.hands_off {
         return Err(not_allowed(reason));
     }
+
     let cure = find_cures(state, &lock_path)
         .into_iter()
         .find(|cure| cure.path == target.path);
     let cure = cure.ok_or_else(no_cure)?;
     let contender = LockMember::at(state, &target.path).ok_or_else(no_cure)?;
     contender.check_certain()?;
+
     let mut draft = contender.draft();
     draft.steps = contender.delete_steps(state)?;
     let still_found = format!("The finding `{}` still exists.", cure.finding);
@@ -63,6 +67,7 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
         PlanMessage::new("cure", cure.reason),
         PlanMessage::new("no_undo", "This cannot be undone."),
     ];
+
     draft.effects = cure
         .effects
         .map(|(code, sentence)| PlanMessage::new(code, sentence))
@@ -97,6 +102,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
             ("queues_again", "The client of this lease notices the deletion, and tries again at the tail.".to_owned()),
         ],
     });
+
     let watched = state
         .watched_locks()
         .filter(|lock| lock.directory.path == path);

@@ -22,6 +22,7 @@ pub(super) fn dead_letter(
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
     item.check_not_taken(taken)?;
+
     let not_item = || not_item(&target.path);
     let directory = action
         .to
@@ -29,6 +30,7 @@ pub(super) fn dead_letter(
         .or_else(|| default_directory(&item.queue_path))
         .ok_or_else(not_item)?;
     check_directory(state, &directory)?;
+
     let letter = directory
         .child(&letter_name(target))
         .map_err(|_| not_item())?;
@@ -36,6 +38,7 @@ pub(super) fn dead_letter(
         let detail = format!("`{letter}` already exists; delete it if you do not need it");
         return Err(Refusal::new(RefusalCode::Exists, detail));
     }
+
     let mut draft = item.draft(target)?;
     // The directory itself is always included, because another client may delete it in the meantime.
     let missing = state
@@ -49,6 +52,7 @@ pub(super) fn dead_letter(
             path,
             acl_of: item.queue.items.clone(),
         }));
+
     draft.steps.push(Step::Rename {
         from: target.path.clone(),
         path: letter.clone(),
@@ -61,6 +65,7 @@ pub(super) fn dead_letter(
         queue: item.queue_path.clone(),
         prefix: item.sibling_path(item.name_prefix()?)?,
     });
+
     draft.effects = vec![
         PlanMessage::new(
             "set_aside",
@@ -83,6 +88,7 @@ fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     } else {
         queue.clone()
     };
+
     queue
         .parent()?
         .child(&format!(
@@ -100,10 +106,12 @@ fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Re
             "`{directory}` cannot contain dead letters; name another directory in `[[dead_letter]]`"
         )));
     }
+
     let is_used = |path: &ZnodePath| match state.queue(path) {
         Some(queue) => queue.kind != QueueKind::DeadLetter,
         None => state.catalog.locks.contains_key(path),
     };
+
     match std::iter::successors(Some(directory.clone()), ZnodePath::parent).find(is_used) {
         None => Ok(()),
         Some(path) => Err(not_allowed(format!(
@@ -124,12 +132,14 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let item = QueuedItem::of(state, target)?;
     let (origin_path, origin_znode) = origin_znode(&item)?;
     check_size(item.znode)?;
+
     let origin = item.item.dead_letter_origin.as_ref().ok_or_else(|| {
         not_allowed(
             "the origin of the item cannot be read, so the item cannot be returned automatically; add its data as a new item, and delete \
              this one",
         )
     })?;
+
     check_origin(state, origin)?;
     let directory = origin.prefix.parent().unwrap_or_default();
     let mut draft = item.draft(target)?;
@@ -143,6 +153,7 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
             prefix: origin.prefix.clone(),
         },
     ]);
+
     let sentence = format!(
         "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
         origin.reason
@@ -150,6 +161,7 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     draft
         .warnings
         .push(PlanMessage::new("handled_again", sentence));
+
     let sentence = format!("The item goes to the tail of `{directory}`, with a new number.");
     draft.effects = vec![
         PlanMessage::new("goes_to_tail", sentence),
@@ -172,11 +184,13 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     let is_part = |directory: &ZnodePath| {
         directory == queue_path || directory.parent().as_ref() == Some(queue_path)
     };
+
     let directory = prefix.parent().filter(|directory| {
         is_part(directory)
             && origin.parent().as_ref() == Some(directory)
             && origin.name().starts_with(prefix.name())
     });
+
     let Some(directory) = directory else {
         return Err(not_allowed(
             "the origin of the item was not written by this console; add its data as a new item, and delete this one",
@@ -187,6 +201,7 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
             "the item came from `{directory}`, which no longer exists; create the queue first"
         )));
     };
+
     let is_lock = state.lock(queue_path).is_some() || state.lock(&directory).is_some();
     match state.queue(queue_path) {
         Some(queue) if queue.items == directory && queue.kind != QueueKind::DeadLetter => {

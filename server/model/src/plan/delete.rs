@@ -22,10 +22,12 @@ pub(super) fn delete(
         }
         item => item?,
     };
+
     if !item.is_dead_letter() {
         item.check_movable()?;
         item.check_not_taken(taken)?;
     }
+
     let mut draft = item.draft(target)?;
     // Only dead letters can have a child.
     if item.znode.child_count() > 0 {
@@ -36,6 +38,7 @@ pub(super) fn delete(
             version: origin.stat().version,
         });
     }
+
     draft.steps.push(Step::Delete {
         path: target.path.clone(),
         version: target.version,

@@ -20,12 +20,14 @@ struct SessionHoldings<'a> {
 
 pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draft, Refusal> {
     const MAX_ZNODES: usize = 10_000;
+
     let mut holdings = SessionHoldings::default();
     let owned = state
         .catalog
         .ephemerals
         .owned_by(target.session)
         .take(MAX_ZNODES);
+
     // Waiters and members of groups hold nothing.
     let holds = |path: &&ZnodePath| {
         LockMember::at(state, path).is_some_and(|own| own.member.state == MemberState::Holding)
@@ -35,6 +37,7 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
             holder.check_deletable(state)?;
             Ok((holder.delete_steps(state)?, holder))
         });
+
         match holder {
             Ok(holder) => holdings.releasable.push(holder),
             Err(Refusal { code, detail }) => {
@@ -47,6 +50,7 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
         }
     }
     holdings.check(target.session)?;
+
     Ok(holdings.draft(state, target.session))
 }
 
@@ -54,8 +58,10 @@ impl SessionHoldings<'_> {
     fn check(&self, session: SessionId) -> Result<(), Refusal> {
         /// An operator cannot review more.
         const MAX_HOLDERS: usize = 1_000;
+
         /// ZooKeeper accepts 1 MiB, including the framing.
         const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
+
         let Some((_, first)) = self.releasable.first() else {
             return Err(match self.excluded.as_slice() {
                 [] => Refusal::new(
@@ -74,6 +80,7 @@ impl SessionHoldings<'_> {
                 ),
             });
         };
+
         let bytes: usize = self
             .releasable
             .iter()
@@ -89,21 +96,25 @@ impl SessionHoldings<'_> {
             );
             return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
         }
+
         Ok(())
     }
 
     fn draft(self, state: &ClusterState, session: SessionId) -> Draft {
         const MAX_DESCRIBED: usize = 50;
+
         let mut by_lock: BTreeMap<&ZnodePath, Vec<&LockMember<'_>>> = BTreeMap::new();
         for (_, holder) in &self.releasable {
             by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
+
         let subject = by_lock
             .keys()
             .next()
             .map(|path| (*path).clone())
             .unwrap_or_default();
         let mut all_effects = Vec::new();
+
         for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
             let released: Vec<Member> =
                 holders.iter().map(|holder| holder.member.clone()).collect();
@@ -116,15 +127,18 @@ impl SessionHoldings<'_> {
                 }
             }
         }
+
         if by_lock.len() > MAX_DESCRIBED {
             let others = by_lock.len() - MAX_DESCRIBED;
             let sentence = format!("At {others} more locks, the next waiter gets the lock.");
             all_effects.push(PlanMessage::new("more_locks", sentence));
         }
+
         all_effects.push(PlanMessage::new(
             "session_lives",
             "The session stays open, with its other znodes and waits.",
         ));
+
         let mut known = BTreeSet::new();
         let warnings = self
             .releasable
@@ -133,6 +147,7 @@ impl SessionHoldings<'_> {
         let mut warnings: Vec<PlanMessage> = warnings
             .filter(|warning| known.insert(warning.sentence.clone()))
             .collect();
+
         if !self.excluded.is_empty() {
             let sentence = format!(
                 "{} of its locks are not released. The reasons are listed.",
@@ -140,6 +155,7 @@ impl SessionHoldings<'_> {
             );
             warnings.push(PlanMessage::new("left_alone", sentence));
         }
+
         let identities = self
             .releasable
             .iter()
@@ -148,6 +164,7 @@ impl SessionHoldings<'_> {
             what: "the last 8 digits of the session".to_owned(),
             expected: session.last8(),
         };
+
         Draft {
             identities: identities.collect(),
             steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),

@@ -28,6 +28,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             "no consumer has taken the item, so it is already available",
         ));
     };
+
     let claim_znode = state
         .tree
         .get(&claim)
@@ -39,6 +40,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     if !is_disconnected && !action.force {
         return Err(owner_alive(session, connected));
     }
+
     let version = claim_znode.stat().version;
     let (keep_or_move, effect) = match action.to {
         ReturnPosition::Same => (
@@ -62,6 +64,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             ),
         ),
     };
+
     let mut guards = identity_guards(target);
     let owner = session.map_or_else(
         || "nobody".to_owned(),
@@ -74,16 +77,19 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             claim_znode.stat().czxid
         ),
     ));
+
     guards.push(PlanMessage::new(
         "touched",
         "The claim's own data is written back to it first, and the returned stat is compared with the plan.",
     ));
+
     if !action.force {
         guards.push(PlanMessage::new(
             "owner_gone",
             "The session that has taken it has no connection to any server.",
         ));
     }
+
     let confirm = match session {
         Some(session) => Confirmation {
             what: "the last 8 digits of the session that has taken it".to_owned(),
@@ -91,6 +97,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         },
         None => Confirmation::by_name("the item's name", &item.item.name),
     };
+
     Ok(Draft {
         steps: vec![
             Step::Touch {
@@ -120,6 +127,7 @@ fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
                       who created the claim, or use force if processing the item twice does no harm";
         return Refusal::new(RefusalCode::OwnerAlive, detail);
     };
+
     let connection = if connected == Some(true) {
         "which is connected"
     } else {
@@ -139,6 +147,7 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> 
     } else {
         "The consumer is not notified and continues with the item while another one takes it, so the item is processed twice."
     };
+
     let old_consumer = match (is_kazoo, action.to) {
         (true, ReturnPosition::Same) => {
             "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once another one \
@@ -164,5 +173,6 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> 
     if action.to == ReturnPosition::Tail {
         warnings.push(age_resets());
     }
+
     warnings
 }

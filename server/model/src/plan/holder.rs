@@ -54,12 +54,14 @@ impl<'a> LockMember<'a> {
         if let Some(reason) = lock.recipe.hands_off {
             return Err(not_allowed(reason));
         }
+
         if is_in_inner_lock(lock, &lock_path, path) {
             return Err(not_allowed(
                 "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let \
                  too many clients hold a kazoo semaphore. Release one of the holders instead",
             ));
         }
+
         let contender = Self::at(state, path).ok_or_else(|| not_contender(state, path))?;
         let waiter_deleted = lock.release.waiter_deleted;
         let not_holder = |reason: &str| Err(Refusal::new(RefusalCode::NotHolder, reason));
@@ -84,6 +86,7 @@ impl<'a> LockMember<'a> {
                 "the znode has children, although contenders of this recipe have none; look at them first",
             ));
         }
+
         self.check_certain()?;
         if self.lock.release.pin == IdentityPin::Never {
             return Err(not_allowed(format!(
@@ -91,6 +94,7 @@ impl<'a> LockMember<'a> {
                 self.lock.release.waiter_deleted
             )));
         }
+
         let directory = state
             .directory(&self.lock_path)
             .ok_or_else(|| no_lock(&self.member.path))?;
@@ -105,6 +109,7 @@ impl<'a> LockMember<'a> {
                  out what it is, and delete it first"
             )));
         }
+
         if self.lock.recipe.declared.is_none()
             && self.check_watches(state) == Some(HolderCheck::Failed)
         {
@@ -154,6 +159,7 @@ impl<'a> LockMember<'a> {
         } else {
             self.lock_path.name()
         };
+
         Draft {
             guards: identity_guards(&Target::from(&self.member)),
             identities: vec![self.expected_znode()],
@@ -179,6 +185,7 @@ impl<'a> LockMember<'a> {
             path: path.clone(),
             version,
         };
+
         Ok(match self.lock.release.pin {
             IdentityPin::UniqueName => vec![delete],
             IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
@@ -218,6 +225,7 @@ impl<'a> LockMember<'a> {
                 "The directory's own data is written back to it first, so that a recreated directory is noticed.",
             ),
         };
+
         let holds = format!("{} holds the lock.", self.member.name);
         [
             PlanMessage::new("still_holder", holds),
@@ -233,6 +241,7 @@ pub fn unchecked_locks(
     oldest: Timestamp,
 ) -> BTreeSet<ZnodePath> {
     const MAX_ZNODES: usize = 10_000;
+
     let unchecked = |path: &ZnodePath| {
         let holder = LockMember::holder(state, path)
             .ok()
@@ -244,6 +253,7 @@ pub fn unchecked_locks(
         let check = holder.check_watches(state)?;
         (is_old || check == HolderCheck::Pending).then_some(holder.lock_path)
     };
+
     match action {
         Action::Release(target) => unchecked(&target.path).into_iter().collect(),
         Action::Evict(target) => {
@@ -274,6 +284,7 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
              lock. Release a holder instead",
         );
     }
+
     let taken = path
         .parent()
         .filter(|parent| parent.name() == "taken")
@@ -282,6 +293,7 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
         let detail = "this is a consumer's claim on an item: return the item on the queue's page";
         return Refusal::new(RefusalCode::NoLock, detail);
     }
+
     no_lock(path)
 }
 

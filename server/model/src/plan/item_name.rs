@@ -29,6 +29,7 @@ pub(super) fn new_item_prefix(
             "the items of this queue have no ids; omit `id`",
         ));
     }
+
     Ok(match (queue.item_kind, queue.kind) {
         (MemberKind::KazooEntry, _) => kazoo_prefix(priority.unwrap_or(100))?,
         (MemberKind::CuratorItem, QueueKind::Priority) => priority_prefix(priority.unwrap_or(0)),
@@ -85,12 +86,14 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
     if item.queue.kind == QueueKind::Delay {
         return earlier_time(item, &first);
     }
+
     let is_comparable =
         item.queue.kind == QueueKind::Id || item.queue.item_prefix(&first.name) == Some(prefix);
     if let Some(number) = first.sequence.filter(|number| is_comparable && *number > 0) {
         let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;
         return Ok((NewName::Free(path), None));
     }
+
     let lower = first
         .priority
         .and_then(|priority| i32::try_from(priority).ok()?.checked_sub(1));
@@ -106,10 +109,12 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
             first.name
         )));
     };
+
     let sentence = format!(
         "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
         first.name
     );
+
     Ok((
         NewName::Numbered(item.sibling_path(&name)?),
         Some(PlanMessage::new("priority_changes", sentence)),
@@ -128,11 +133,13 @@ fn earlier_time(
             first.name
         )));
     };
+
     let path = item.sibling_path(&time_prefix(time))?;
     let sentence = format!(
         "The item's time becomes {time}, right before that of {}.",
         first.name
     );
+
     Ok((
         NewName::Numbered(path),
         Some(PlanMessage::new("time_changes", sentence)),
@@ -156,6 +163,7 @@ fn check_options(queue: &DetectedQueue, has_priority: bool, has_time: bool) -> R
             "the items of this queue have no time of their own; omit `not_before`",
         ));
     }
+
     Ok(())
 }
 

@@ -35,6 +35,7 @@ impl<'a> QueuedItem<'a> {
         let directory = target.path.parent().ok_or_else(not_item)?;
         let (queue_path, queue) = queue_with_items(state, &directory).ok_or_else(not_item)?;
         check_allowed(&queue_path, queue)?;
+
         let items = state.items(queue).ok_or_else(not_item)?;
         let item = items.item(target.path.name()).ok_or_else(not_item)?;
         Ok(Self {
@@ -55,6 +56,7 @@ impl<'a> QueuedItem<'a> {
             );
             PlanMessage::new("not_taken", sentence)
         }));
+
         Ok(Draft {
             steps: self.try_lock_step(&self.item.name)?.into_iter().collect(),
             guards,
@@ -79,6 +81,7 @@ impl<'a> QueuedItem<'a> {
                 "the item has children, although items of this recipe have none; look at them first",
             ));
         }
+
         check_size(self.znode)
     }
 
@@ -94,6 +97,7 @@ impl<'a> QueuedItem<'a> {
         let Some((claim, session)) = claim else {
             return Ok(());
         };
+
         let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
         let detail = format!(
             "the item is taken{consumer} (`{claim}`): if it were moved now, it would be processed twice. Wait until the consumer has \
@@ -135,6 +139,7 @@ impl<'a> QueuedItem<'a> {
         if self.queue.claims.is_some() || self.is_dead_letter() {
             return warnings;
         }
+
         warnings.push(PlanMessage::new(
             "in_flight_invisible",
             if self.queue.recipe.declared.is_some() {
@@ -143,6 +148,7 @@ impl<'a> QueuedItem<'a> {
                 "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
             },
         ));
+
         if self
             .queue
             .recipe
@@ -155,6 +161,7 @@ impl<'a> QueuedItem<'a> {
                  processed twice.",
             ));
         }
+
         warnings
     }
 }

@@ -40,11 +40,13 @@ pub(super) fn check_change(
             "lock" => "use the action `release`",
             _ => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
         };
+
         let path = &owner.path;
         return Err(not_allowed(format!(
             "`{znode}` belongs to the {kind} `{path}`; {advice} instead"
         )));
     }
+
     Ok(vec![owner.warning()])
 }
 
@@ -68,6 +70,7 @@ pub(super) fn check_new_child(
             "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
         )));
     }
+
     Ok(vec![owner.warning()])
 }
 
@@ -95,6 +98,7 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
             let Some(subject) = LockOrQueue::at(state, &path) else {
                 continue;
             };
+
             let is_member = subject.has_member(state, &path, child.as_ref().unwrap_or(&directory));
             if is_member || child.is_none() {
                 return Some(Owner {
@@ -104,8 +108,10 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
                 });
             }
         }
+
         child = Some(directory);
     }
+
     None
 }
 
@@ -176,6 +182,7 @@ impl<'a> LockOrQueue<'a> {
                         .get(znode)
                         .is_some_and(|znode| znode.is_ephemeral())
                 };
+
                 is_in(&queue.items)
                     && state
                         .items(queue)
@@ -204,6 +211,7 @@ impl Owner<'_> {
         if let Some(reason) = self.hands_off() {
             return PlanMessage::new(Plan::HANDS_OFF_WARNING, reason);
         }
+
         let kind = self.subject.kind();
         let sentence = format!(
             "Clients of the {kind} `{}` may depend on this znode.",

@@ -16,6 +16,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
             format!("no queue is recognised at `{}`", put.queue),
         )
     })?;
+
     check_allowed(&put.queue, queue)?;
     if put.data.0.len() > Put::MAX_DATA {
         return Err(bad_request(format!(
@@ -23,6 +24,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
             Put::MAX_DATA
         )));
     }
+
     match &put.id {
         Some(id) if id.is_empty() || id.len() > Put::MAX_ID || id.chars().any(char::is_control) => {
             return Err(bad_request(format!(
@@ -35,6 +37,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         }
         _ => {}
     }
+
     let prefix = item_name::new_item_prefix(queue, put, state.at)?;
     let prefix = queue
         .items
@@ -49,6 +52,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         "is_put",
         format!("An item of {} bytes is added{framing}.", data.len()),
     );
+
     Ok(Draft {
         steps: vec![Step::Create {
             prefix,

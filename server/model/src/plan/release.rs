@@ -15,6 +15,7 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     current_znode(state, target)?;
     let holder = LockMember::holder(state, &target.path)?;
     holder.check_deletable(state)?;
+
     let mut draft = holder.draft();
     draft.steps = holder.delete_steps(state)?;
     draft.guards.extend(holder.holder_guards());
@@ -48,6 +49,7 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Pla
             "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. Read its data first.",
         ),
     });
+
     let is_declared = holder.lock.recipe.declared.is_some();
     warnings.extend(match holder.check_watches(state) {
         // Only for declared recipes: for others, `check_deletable` has refused.
@@ -67,6 +69,7 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Pla
         )),
         _ => None,
     });
+
     warnings
 }
 
@@ -78,15 +81,18 @@ pub(super) fn effects(
     released: &[Member],
 ) -> Vec<PlanMessage> {
     const MAX_WAITERS: usize = 100;
+
     let Some(directory) = state.directory(path) else {
         return Vec::new();
     };
+
     let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
     let other_holders = lock
         .counts
         .held_by
         .saturating_sub(saturating_u32(released.len()));
     let mut effects = next_holders(lock, &waiters, released.len(), other_holders);
+
     if released.iter().any(|member| member.session.is_some()) {
         if !lock.release.late_release.is_empty() {
             effects.push(PlanMessage::new("old_release", lock.release.late_release));
@@ -96,6 +102,7 @@ pub(super) fn effects(
             "The old holder's session stays open, with its other locks and waits.",
         ));
     }
+
     effects
 }
 
@@ -107,10 +114,12 @@ fn next_holders(
     others: u32,
 ) -> Vec<PlanMessage> {
     const MAX_NAMED: usize = 3;
+
     let Some(first) = waiters.first() else {
         let sentence = "No client is waiting. The next one to ask gets the lock.";
         return vec![PlanMessage::new("nobody_waits", sentence)];
     };
+
     let mut effects = Vec::new();
     let next_count = match lock.kind {
         // A reader can hold beside the remaining readers, a writer cannot.
@@ -126,6 +135,7 @@ fn next_holders(
         .counts
         .blocked
         .saturating_sub(saturating_u32(next_count));
+
     if next_count == 0 {
         let readers = if others == 1 {
             "1 other reader".to_owned()
@@ -139,10 +149,12 @@ fn next_holders(
         effects.push(PlanMessage::new("next_still_waits", sentence));
         still_waiting = still_waiting.saturating_sub(1);
     }
+
     for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
         let sentence = format!("{} gets the lock next.", describe_member(next));
         effects.push(PlanMessage::new("next_holder", sentence));
     }
+
     if next_count > MAX_NAMED {
         let sentence = format!(
             "{} more clients get the lock with them.",
@@ -150,6 +162,7 @@ fn next_holders(
         );
         effects.push(PlanMessage::new("more_next_holders", sentence));
     }
+
     match still_waiting {
         0 => {}
         1 => effects.push(PlanMessage::new("still_waiting", "1 client keeps waiting.")),
@@ -158,5 +171,6 @@ fn next_holders(
             format!("{count} clients keep waiting."),
         )),
     }
+
     effects
 }

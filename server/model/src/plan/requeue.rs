@@ -20,6 +20,7 @@ pub(super) fn requeue(
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
     item.check_not_taken(taken)?;
+
     let (name, changes) = match requeue.to {
         QueueEnd::Tail => {
             let prefix =
@@ -32,6 +33,7 @@ pub(super) fn requeue(
         }
         QueueEnd::Head => item_name::head_name(&item)?,
     };
+
     let mut draft = item.draft(target)?;
     let mut warnings = vec![age_resets()];
     match name {
@@ -46,6 +48,7 @@ pub(super) fn requeue(
                 );
                 return Err(Refusal::new(RefusalCode::Exists, detail));
             }
+
             draft.steps.extend(item.try_lock_step(path.name())?);
             draft.guards.push(PlanMessage::new(
                 "name_is_free",
@@ -55,12 +58,14 @@ pub(super) fn requeue(
                 "number_again",
                 "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had the same name.",
             ));
+
             draft.steps.push(Step::Rename {
                 from: target.path.clone(),
                 path,
             });
         }
     }
+
     warnings.extend(draft.warnings);
     warnings.extend(changes);
     let effects = vec![new_position(&item, requeue), same_content(item.item.size)];
@@ -75,6 +80,7 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
     if requeue.to == QueueEnd::Head {
         return PlanMessage::new("goes_to_head", "The item becomes the first one.");
     }
+
     let time = requeue.not_before.and_then(|due| due.time());
     let sentence = match (
         requeue.priority,

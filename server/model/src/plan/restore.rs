@@ -33,6 +33,7 @@ impl Restoration {
             Step::SetAcl { .. } => Some(Self::SetAcl),
             _ => None,
         };
+
         plan.steps
             .iter()
             .find_map(restoration)
@@ -51,6 +52,7 @@ pub fn plan_restore(
     let mut saved: Vec<&SavedZnode> = saved.iter().collect();
     // Parents come first.
     saved.sort_by(|a, b| a.path.cmp(&b.path));
+
     let first = saved.first().ok_or_else(no_snapshot)?;
     let draft = match restoration {
         Restoration::SetData => set_data(state, first),
@@ -71,12 +73,14 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
     } = saved;
     let is_unchanged =
         |stat: &Stat| stat.czxid == *czxid && stat.version == version.wrapping_add(1);
+
     let znode = state.tree.get(path).filter(|znode| is_unchanged(znode.stat())).ok_or_else(|| {
         let detail = format!(
             "`{path}` has changed since, and restoring its old data would overwrite that change; edit the data instead"
         );
         Refusal::new(RefusalCode::Changed, detail)
     })?;
+
     let current = znode.stat().data_length;
     let replaced =
         format!("The current data ({current} bytes) is replaced by the old data ({size} bytes).");
@@ -104,6 +108,7 @@ fn recreate(
             );
             return Err(Refusal::new(RefusalCode::Exists, detail));
         }
+
         let parent = znode.path.parent().unwrap_or_default();
         if !restored.contains(&parent) {
             if state.tree.get(&parent).is_none() {
@@ -111,6 +116,7 @@ fn recreate(
                     "its parent `{parent}` no longer exists; create or restore it first"
                 )));
             }
+
             if let Some((path, queue)) = queue_of_deleted(state, &parent)? {
                 if let Some(claims) = &queue.claims
                     && let Ok(path) = claims.child(znode.path.name())
@@ -121,6 +127,7 @@ fn recreate(
                 subject = path;
             }
         }
+
         steps.push(Step::Recreate {
             path: znode.path.clone(),
             sha256: znode.sha256.clone(),
@@ -128,11 +135,13 @@ fn recreate(
         });
         restored.insert(&znode.path);
     }
+
     let znodes = if deleted.len() == 1 {
         "The znode is".to_owned()
     } else {
         format!("{} znodes are", deleted.len())
     };
+
     Ok(Draft {
         subject,
         steps,
@@ -185,6 +194,7 @@ fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {
         "is_consumed",
         "A consumer takes the item again. It returns to its old position, before newer items.",
     );
+
     hands_off
         .into_iter()
         .chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed))

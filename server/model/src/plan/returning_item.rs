@@ -32,6 +32,7 @@ pub(super) fn follow(
             by_data: false,
         }));
     };
+
     // Modified data no longer identifies the item.
     if old.version != 0 {
         return Ok(None);
@@ -40,6 +41,7 @@ pub(super) fn follow(
         let detail = "a consumer has this item at the moment. It keeps coming back, so try again";
         return Err(Refusal::new(RefusalCode::Taken, detail));
     }
+
     let path = old
         .path
         .parent()
@@ -53,11 +55,13 @@ pub(super) fn follow(
     {
         return Ok(None);
     }
+
     let action = if znode.stat().czxid == old.czxid {
         action.clone()
     } else {
         with_target(action, target(path, znode))
     };
+
     Ok(Some(FollowedAction {
         action,
         by_data: true,

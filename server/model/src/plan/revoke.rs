@@ -14,6 +14,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let holder = LockMember::holder(state, &target.path)?;
     holder.lock.release.revoke.map_err(not_allowed)?;
     holder.check_certain()?;
+
     let data = holder.znode.data();
     let stat = holder.znode.stat();
     let was_asked = data == Step::REVOKE_MESSAGE.as_bytes();
@@ -23,8 +24,10 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
              revocable lock. Stop its client, or release the lock by force",
         ));
     }
+
     let mut draft = holder.draft();
     draft.warnings.extend(check_listener(state, &holder)?);
+
     if was_asked {
         let sentence = format!(
             "The holder was already asked at {}, and still has the lock.",
@@ -34,6 +37,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
             .warnings
             .push(PlanMessage::new("asked_before", sentence));
     }
+
     draft.steps.push(Step::RequestRelease {
         path: target.path.clone(),
         version: target.version,
@@ -49,6 +53,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
             "You will see whether it released the lock within ten seconds. If not, you can release it by force.",
         ),
     ];
+
     Ok(draft)
 }
 
@@ -59,6 +64,7 @@ fn check_listener(
 ) -> Result<Option<PlanMessage>, Refusal> {
     /// How long a client may take to set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
+
     let Member {
         path,
         session,

@@ -33,19 +33,23 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
         acl_version,
         acl,
     } = action;
+
     // ZooKeeper treats -1 as any version.
     if *acl_version < 0 {
         return Err(bad_request("`acl_version` must not be negative"));
     }
+
     let draft = set_acl_part(state, action)?;
     current_znode(state, target)?;
     let mut warnings = check_change(state, &target.path)?;
     warnings.extend(access_warning(acl));
+
     let mut guards = identity_guards(target);
     guards.push(PlanMessage::new(
         "same_acl_version",
         format!("Its ACL version is {acl_version}."),
     ));
+
     Ok(Draft {
         guards,
         warnings,
@@ -62,6 +66,7 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
         acl,
     } = action;
     check_acl(acl)?;
+
     let znode = state
         .tree
         .get(path)
@@ -72,6 +77,7 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
                 format!("`{path}` was deleted since, and its ACL with it"),
             )
         })?;
+
     Ok(Draft {
         steps: vec![Step::SetAcl {
             path: path.clone(),
@@ -92,6 +98,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     } = action;
     let path = &target.path;
     check_acl(acl)?;
+
     // An ACL can always be serialised.
     let bytes = serde_json::to_vec(acl).unwrap_or_default().len();
     if bytes > MAX_TREE_ACL_BYTES {
@@ -99,6 +106,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
             "`acl` has {bytes} bytes, and {MAX_TREE_ACL_BYTES} are allowed for a subtree; remove some entries"
         )));
     }
+
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, path)?;
     if root.descendants() >= SetAcl::MAX_ZNODES as u64 {
@@ -108,10 +116,12 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
         );
         return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
     }
+
     let znodes: Vec<_> = state.tree.subtree(path).collect();
     // Unlike a deletion, this takes no lock away from its holder, so locks in use are allowed.
     let risk = "Their clients fail unless the new ACL gives them access.";
     warnings.extend(recipe_warnings(state, &znodes, risk));
+
     let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
     if unreadable > 0 {
         let sentence = format!(
@@ -119,6 +129,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
         );
         warnings.push(PlanMessage::new("unreadable", sentence));
     }
+
     warnings.extend(access_warning(acl));
     Ok(CheckedTree {
         znodes,
@@ -153,6 +164,7 @@ pub(super) fn restore(
         },
         ..Draft::for_znode(&first.path)
     };
+
     for SavedZnode {
         path,
         czxid,
@@ -173,6 +185,7 @@ pub(super) fn restore(
             acl_version: acl_version.wrapping_add(1),
             acl: acl.clone(),
         };
+
         match set_acl_part(state, &action) {
             Ok(part) => {
                 draft.steps.extend(part.steps);
@@ -187,6 +200,7 @@ pub(super) fn restore(
             }
         }
     }
+
     match draft.excluded.first() {
         Some(ExcludedZnode { code, detail, .. }) if draft.steps.is_empty() => {
             Err(Refusal::new(*code, detail.clone()))
@@ -206,9 +220,11 @@ fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
             )));
         }
     }
+
     if acl.iter().any(|entry| entry.permissions & ADMIN != 0) {
         return Ok(());
     }
+
     Err(not_allowed(
         "this would lock everyone out: without an entry with the permission ADMIN, nobody can change the ACL again",
     ))
@@ -226,6 +242,7 @@ fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
             name(entry)
         )));
     }
+
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let expected = match scheme.as_str() {
         "world" if id != "anyone" => "the id of the scheme `world` must be `anyone`",
@@ -258,12 +275,14 @@ fn check_digest(entry: &AclEntry) -> Result<(), Refusal> {
         );
         return Err(Refusal::new(RefusalCode::NoAuth, detail));
     }
+
     let is_base64 = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '=');
     if user.is_empty() || hash.len() < MIN_HASH_LENGTH || !hash.chars().all(is_base64) {
         return Err(bad_request(
             "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`",
         ));
     }
+
     Ok(())
 }
 
@@ -283,6 +302,7 @@ fn access_warning(acl: &[AclEntry]) -> Option<PlanMessage> {
     let is_safe = acl
         .iter()
         .any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
+
     (!is_safe).then(|| {
         PlanMessage::new(
             "console_access",

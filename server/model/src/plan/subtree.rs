@@ -53,6 +53,7 @@ pub(super) fn delete(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         );
         return Err(Refusal::new(RefusalCode::NotEmpty, detail));
     }
+
     draft(
         state,
         target,
@@ -96,10 +97,12 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
         warnings,
         mut effects,
     } = deletable_tree(state, target, limit)?;
+
     let delete = |(path, znode): &(ZnodePath, &Znode)| Step::Delete {
         path: path.clone(),
         version: znode.stat().version,
     };
+
     let mut guards = identity_guards(target);
     let mut confirm = Confirmation::by_name("the name of the znode", target.path.name());
     if znodes.len() > 1 {
@@ -112,11 +115,13 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
             "same_subtree",
             "The subtree contains exactly the listed znodes.",
         ));
+
         effects.push(PlanMessage::new(
             "all_or_none",
             "They are deleted in one transaction: all of them or none.",
         ));
     }
+
     Ok(Draft {
         steps: znodes.iter().rev().map(delete).collect(),
         guards,
@@ -138,6 +143,7 @@ pub fn deletable_tree<'a>(
 ) -> Result<CheckedTree<'a>, Refusal> {
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, &target.path)?;
+
     let too_large = || {
         let znodes = limit.znodes;
         let kib = limit.bytes / 1024;
@@ -147,9 +153,11 @@ pub fn deletable_tree<'a>(
         );
         Refusal::new(RefusalCode::DataTooLarge, detail)
     };
+
     if root.descendants() >= limit.znodes as u64 {
         return Err(too_large());
     }
+
     let znodes: Vec<_> = state.tree.subtree(&target.path).collect();
     let bytes: usize = znodes
         .iter()
@@ -163,16 +171,19 @@ pub fn deletable_tree<'a>(
             format!("the console has no READ permission for `{path}`, so it could not restore it");
         return Err(Refusal::new(RefusalCode::NoAuth, detail));
     }
+
     warnings.extend(check_unused(state, &znodes)?);
     warnings.extend(recipe_warnings(
         state,
         &znodes,
         "Their clients may fail without them.",
     ));
+
     let mut owners = BTreeMap::<SessionId, usize>::new();
     for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
         *owners.entry(owner).or_default() += 1;
     }
+
     warnings.extend(ephemerals_warning(&owners));
     let subject = match znodes.len() {
         1 => "The znode is".to_owned(),
@@ -183,6 +194,7 @@ pub fn deletable_tree<'a>(
         format!("{subject} deleted, with {bytes} bytes of data."),
     )];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
+
     if target
         .path
         .parent()
@@ -196,6 +208,7 @@ pub fn deletable_tree<'a>(
             "Data and ACLs are stored with the audit log first, and can be restored from there.",
         ));
     }
+
     Ok(CheckedTree {
         znodes,
         warnings,
@@ -216,6 +229,7 @@ fn check_unused(
         if subject.recipe().hands_off.is_some() || !subject.is_in_use() {
             continue;
         }
+
         let kind = subject.kind();
         if subject.is_certain() {
             let in_use = match kind {
@@ -226,10 +240,12 @@ fn check_unused(
                 "{in_use}; wait until its client is done, or stop the client"
             )));
         }
+
         likely.push(format!(
             "It contains `{path}`, which looks like a {kind} in use."
         ));
     }
+
     Ok(hands_off_warnings(likely))
 }
 
@@ -250,6 +266,7 @@ pub(super) fn recipe_warnings(
             None => others.push(format!("the {} `{path}`", subject.kind())),
         }
     }
+
     let mut warnings = hands_off_warnings(hands_off);
     if !others.is_empty() {
         let sentence = format!("It contains {}. {risk}", list(&others, MAX_NAMED));
@@ -265,6 +282,7 @@ fn hands_off_warnings(sentences: Vec<String>) -> Vec<PlanMessage> {
 
 fn ephemerals_warning(owners: &BTreeMap<SessionId, usize>) -> Option<PlanMessage> {
     const MAX_SESSIONS: usize = 5;
+
     let count: usize = owners.values().sum();
     let sessions: Vec<String> = owners
         .iter()

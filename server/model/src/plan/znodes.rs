@@ -18,8 +18,10 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     let path = &action.target.path;
     let data = action.data.0.as_slice();
     check_size(data)?;
+
     let znode = current_znode(state, &action.target)?;
     let mut warnings = check_change(state, path)?;
+
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
         return Err(Refusal::new(
@@ -27,12 +29,14 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
             format!("`{path}` already has this data"),
         ));
     }
+
     if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
         warnings.push(PlanMessage::new(
             "invalid_json",
             "The old data is JSON. The new data is not.",
         ));
     }
+
     let replaced = format!(
         "{} bytes of data are replaced by {}.",
         znode.stat().data_length,
@@ -44,12 +48,14 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
         "can_be_restored",
         "The old data is stored with the audit log first, and can be restored from there.",
     ));
+
     let draft = replace_data(
         path,
         znode,
         hex::encode(Sha256::digest(data)),
         saturating_u32(data.len()),
     );
+
     Ok(Draft {
         warnings,
         effects,
@@ -82,6 +88,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
             Tree::MAX_DEPTH
         )));
     }
+
     let is_sequential = *mode == CreateMode::Sequential;
     if !is_sequential && state.tree.get(path).is_some() {
         return Err(Refusal::new(
@@ -89,6 +96,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
             format!("`{path}` already exists"),
         ));
     }
+
     let missing = state.tree.missing_ancestors(path);
     let parent = missing.first().unwrap_or(path).parent().unwrap_or_default();
     if let Some(session) = state
@@ -101,6 +109,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         );
         return Err(not_allowed(detail));
     }
+
     let mut warnings = check_new_child(state, &parent)?;
     let mut effects = vec![PlanMessage::new(
         "is_created",
@@ -109,10 +118,12 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
             data.0.len()
         ),
     )];
+
     if !missing.is_empty() {
         let sentence = format!("Its missing parents are created, too: {}.", missing.len());
         effects.push(PlanMessage::new("creates_parents", sentence));
     }
+
     effects.extend(lifetime(*mode)?.map(|sentence| PlanMessage::new("lifetime", sentence)));
     if matches!(mode, CreateMode::Ttl(_)) {
         warnings.push(PlanMessage::new(
@@ -120,6 +131,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
             "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.",
         ));
     }
+
     let directories = missing.into_iter().map(|path| Step::CreateDirectory {
         path,
         acl_of: parent.clone(),
@@ -131,6 +143,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         acl_of: parent.clone(),
         mode: *mode,
     });
+
     let guard = PlanMessage::new("name_is_free", "No znode of the same name exists.");
     Ok(Draft {
         steps,
@@ -169,6 +182,7 @@ fn check_size(data: &[u8]) -> Result<(), Refusal> {
     if data.len() <= SetData::MAX_DATA {
         return Ok(());
     }
+
     let detail = format!(
         "the data has {} bytes, but at most {} are allowed",
         data.len(),

@@ -156,6 +156,7 @@ pub(super) fn is_k3zkutil_lock(znode: &Znode) -> bool {
     if !znode.is_ephemeral() || !data.starts_with(b"{\"") {
         return false;
     }
+
     let fields = serde_json::from_slice::<Map<String, Value>>(data);
     fields.is_ok_and(|fields| {
         fields.len() == 2

@@ -152,12 +152,14 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     matches: |directory| {
         // `ObjectStreamConstants`.
         let is_java_object = |znode: &Znode| znode.data().starts_with(&[0xac, 0xed]);
+
         let parent = || {
             directory
                 .path
                 .parent()
                 .and_then(|path| directory.tree.get(&path))
         };
+
         let in_flink_locks =
             directory.path.name() == "locks" && parent().is_some_and(is_java_object);
         !is_java_object(directory.znode) && !in_flink_locks

@@ -25,6 +25,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     if directory.members(declared.member_kind()).is_none() && !is_empty {
         return None;
     }
+
     let structure = structure(declared);
     let unique_names = declared.declaration().unique_names;
     let hands_off = match structure {
@@ -32,6 +33,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         Structure::Lock(..) => (!declared.is_numbered && !unique_names).then_some(NO_UNIQUE_NAMES),
         Structure::Queue(..) => (!declared.is_numbered).then_some(NO_SEQUENCE),
     };
+
     let release = ReleaseRule {
         pin: if unique_names {
             IdentityPin::UniqueName
@@ -42,6 +44,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         waiter_deleted: "It is not known how the program reacts if its znode is deleted while it waits.",
         ..ReleaseRule::UNKNOWN
     };
+
     Recipe {
         structure,
         confidence: Confidence::Declared,

@@ -74,6 +74,7 @@ impl Detection {
             Self::Lock(lock) => lock.rule.directories(directory.path),
             Self::Queue(queue) => vec![queue.items.clone()],
         };
+
         directories
             .iter()
             .filter_map(|path| directory.tree.get(path))
@@ -89,6 +90,7 @@ impl DetectedRecipe {
             layout,
             ..
         } = recipe;
+
         let confidence = if (recipe.is_certain)(directory) {
             recipe.confidence
         } else {
@@ -98,6 +100,7 @@ impl DetectedRecipe {
             .declared()
             .filter(|_| confidence == Confidence::Declared)
             .cloned();
+
         Self {
             names,
             declared,
@@ -179,6 +182,7 @@ impl DetectedQueue {
             .and_then(|index| index.members(item_kind));
         let first = members.and_then(|members| members.in_creation_order().next());
         let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
+
         let taken_items = claims
             .as_ref()
             .and_then(|claims| TakenItems::scan(directory, &items, claims));
@@ -298,6 +302,7 @@ impl TakenItems {
             let is_known = taken.name() == "taken" || taken == items_path;
             return is_known.then_some(Self::NONE);
         };
+
         let mut orphans = Vec::new();
         let mut since = None::<Timestamp>;
         let mut sessions = BTreeSet::<SessionId>::new();
@@ -305,12 +310,14 @@ impl TakenItems {
             let Some(claim) = claims.child(&position.name).map(Znode::stat) else {
                 continue;
             };
+
             sessions.extend(claim.owner());
             let item = if taken == items_path {
                 position.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX)
             } else {
                 None
             };
+
             if items.child(item.unwrap_or(&position.name)).is_none() {
                 let path = taken.child(&position.name).ok();
                 orphans.extend(path.map(|path| OrphanedClaim {
@@ -321,6 +328,7 @@ impl TakenItems {
                 since = Some(since.map_or(claim.ctime, |since| since.min(claim.ctime)));
             }
         }
+
         Some(Self {
             in_flight: Some(saturating_u32(members.len().saturating_sub(orphans.len()))),
             consumers: Some(saturating_u32(sessions.len())),

@@ -133,6 +133,7 @@ fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<Loc
     if is_membership(label) && !watches_predecessors {
         return None;
     }
+
     let names = [label, directory.path.name(), directory.parent_name()];
     names
         .into_iter()
@@ -172,6 +173,7 @@ fn words(name: &str) -> Vec<String> {
         }
         after_lower_case = c.is_lowercase();
     }
+
     words
 }
 
@@ -180,6 +182,7 @@ fn kind_of_name(name: &str) -> Option<LockKind> {
         (word.ends_with("lock") && !word.ends_with("block") && !word.ends_with("clock"))
             || LOCK_WORDS.contains(&word)
     };
+
     let words = words(name);
     if words
         .iter()
@@ -187,6 +190,7 @@ fn kind_of_name(name: &str) -> Option<LockKind> {
     {
         return Some(LockKind::Election);
     }
+
     // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits for.
     let is_abandonable = words.iter().any(|word| word == "abandonable");
     (!is_abandonable && words.iter().any(|word| is_lock(word))).then_some(LockKind::Mutex)
@@ -220,9 +224,11 @@ mod tests {
         ] {
             assert_eq!(kind_of_name(name), Some(LockKind::Mutex), "{name}");
         }
+
         for name in ["leader", "leaderElection", "candidate_", "MASTER"] {
             assert_eq!(kind_of_name(name), Some(LockKind::Election), "{name}");
         }
+
         for name in [
             "block-",
             "clock",

@@ -99,6 +99,7 @@ impl RecordedChanges {
         let locks = locks
             .chain(changed_entries(&old.idle_locks, &new.idle_locks))
             .map(|(path, _)| path);
+
         // The children of a directory that is recognised differently have changed, too.
         for path in locks.filter(|path| recognition(before, path) != recognition(after, path)) {
             for state in [before, after] {
@@ -107,6 +108,7 @@ impl RecordedChanges {
                 }
             }
         }
+
         for (_, tenures) in changed_entries(&old.tenures, &new.tenures) {
             paths.extend(
                 tenures
@@ -115,6 +117,7 @@ impl RecordedChanges {
                     .map(|tenure| tenure.holder.clone()),
             );
         }
+
         for (_, stalled) in changed_entries(&old.stalled_leases, &new.stalled_leases) {
             paths.extend(
                 stalled
@@ -123,6 +126,7 @@ impl RecordedChanges {
                     .map(|stalled| stalled.lease.clone()),
             );
         }
+
         Self::of_paths(before, after, paths)
     }
 
@@ -136,6 +140,7 @@ impl RecordedChanges {
                 after,
             })
         };
+
         let znodes: Vec<ZnodeChange> = paths.into_iter().filter_map(change).collect();
         let acquired = find_acquired(before, after, &znodes);
         Self { znodes, acquired }
@@ -154,12 +159,14 @@ impl RecordedZnode {
         if !is_in_lock && !znode.is_ephemeral() {
             return None;
         }
+
         let contender = state.contender(path);
         let lock = contender.as_ref().map(|(lock, ..)| lock);
         let tenure = lock.and_then(|lock| state.history.tenures.get(lock));
         let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
         let stalled = lock.and_then(|lock| state.history.stalled_leases.get(lock));
         let stalled = stalled.filter(|stalled| stalled.lease == *path);
+
         Some(Self {
             record: recorded_part(znode.record(), is_directory, is_in_lock),
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
@@ -181,10 +188,12 @@ impl Revision {
             queues,
             clients,
         } = moment;
+
         let mut tree = Tree::default();
         for (path, znode) in &znodes {
             tree.put_with_ancestors(path, znode.record.clone());
         }
+
         // Whether a queue is visible depends on its znode.
         for queue in queues
             .iter()
@@ -192,16 +201,19 @@ impl Revision {
         {
             tree.put_with_ancestors(&queue.path, Record::default());
         }
+
         let locks = znodes.iter().filter_map(|(path, znode)| {
             znode
                 .recipe
                 .as_ref()
                 .map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
         });
+
         let catalog = Catalog::recorded(&tree, declarations, locks);
         let clients = clients
             .into_iter()
             .filter(|(session, _)| catalog.ephemerals.count(*session) > 0);
+
         let clients = clients.map(|(session, address)| {
             (
                 session,
@@ -211,6 +223,7 @@ impl Revision {
                 },
             )
         });
+
         let session_report = SessionReport {
             clients: clients.collect(),
             ..SessionReport::default()
@@ -231,6 +244,7 @@ impl Revision {
             catalog,
             ..ClusterState::default()
         };
+
         Self {
             state,
             ..Self::default()
@@ -248,6 +262,7 @@ fn recorded_history(
         let Some(directory) = catalog.directory(tree, path) else {
             continue;
         };
+
         if let Some(holder) = lock.rule.holders(&directory, 1).pop() {
             let seen = znodes.get(&holder.path).and_then(|znode| znode.held_since);
             let since = seen.unwrap_or(holder.created);
@@ -259,6 +274,7 @@ fn recorded_history(
             };
             history.tenures.insert(path.clone(), tenure);
         }
+
         let first = lock.rule.waiters(&directory, 1).pop();
         let first = first.and_then(|first| Some((znodes.get(&first.path)?.stalled_since?, first)));
         if let Some((
@@ -278,6 +294,7 @@ fn recorded_history(
             );
         }
     }
+
     history
 }
 
@@ -360,12 +377,14 @@ fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> 
             ..Record::default()
         };
     }
+
     let data_length = i32::try_from(record.data.len()).unwrap_or(i32::MAX);
     let (cversion, num_children) = if is_lock_directory {
         (cversion, num_children)
     } else {
         (0, 0)
     };
+
     Record {
         stat: Stat {
             mtime,
@@ -391,12 +410,14 @@ fn find_acquired(
             Some(MemberState::Waiting | MemberState::Pending)
         )
     };
+
     let joined = changes.iter().filter(|change| {
         let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.creation());
         let old = change.before.as_ref().map(contends);
         let new = change.after.as_ref().map(contends);
         old != new && new.is_some_and(|(lock, _)| lock.is_some())
     });
+
     let locks: BTreeSet<ZnodePath> = changes
         .iter()
         .filter_map(|change| Some(before.lock_of(&change.path)?.0))
@@ -419,6 +440,7 @@ fn first_waiters(
     let Some((lock, directory)) = state.lock(lock_path).zip(state.directory(lock_path)) else {
         return Vec::new();
     };
+
     let mut limit = 8;
     loop {
         let waiters = lock.rule.waiters(&directory, limit);

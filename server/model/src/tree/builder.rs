@@ -113,6 +113,7 @@ impl TreeBuilder {
             children: Vec::new(),
             unread: 0,
         };
+
         match self.free.pop() {
             Some(index) => {
                 self.directories[index as usize] = Some(directory);
@@ -138,28 +139,34 @@ impl TreeBuilder {
             if directory.path.depth() >= Tree::MAX_DEPTH {
                 names.clear();
             }
+
             names.retain(|name| ZnodePath::is_name(name));
             names.sort_unstable();
             names.dedup();
+
             let mut known = directory
                 .previous
                 .as_ref()
                 .map(|known| known.0.child_map().iter().peekable());
+
             let slots = names.iter().map(|name| {
                 while let Some(known) = &mut known
                     && known.next_if(|(other, _)| ***other < **name).is_some()
                 {}
+
                 let known = known
                     .as_mut()
                     .and_then(|known| known.next_if(|(other, _)| ***other == **name));
                 let name =
                     known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
+
                 ChildSlot {
                     name,
                     previous: known.map(|(_, child)| child.clone()),
                     current: None,
                 }
             });
+
             directory.children = slots.collect();
             directory.unread = names.len();
             count = saturating_u32(names.len());
@@ -167,6 +174,7 @@ impl TreeBuilder {
                 self.close(open);
             }
         }
+
         (0..count).map(move |index| TreeSlot {
             directory: Some(open),
             index,
@@ -188,6 +196,7 @@ impl TreeBuilder {
         let Some(OpenDirectory(directory)) = slot.directory else {
             return Some(&self.previous);
         };
+
         let directory = self.directories.get(directory as usize)?.as_ref()?;
         directory
             .children
@@ -204,6 +213,7 @@ impl TreeBuilder {
         let Some(directory) = self.directory(open) else {
             return;
         };
+
         if let Some(slot) = directory.children.get_mut(slot.index as usize) {
             slot.current = child;
             directory.unread = directory.unread.saturating_sub(1);
@@ -221,6 +231,7 @@ impl TreeBuilder {
         else {
             return;
         };
+
         self.free.push(index);
         let slot = directory.slot;
         let child = directory.complete();
@@ -241,12 +252,14 @@ impl PartialDirectory {
                 .filter_map(|slot| Some((slot.name, slot.current?)));
             return Child(Arc::new(Znode::new(self.record, Descendants::of(children))));
         };
+
         let still_listed = self
             .children
             .iter()
             .filter(|slot| slot.previous.is_some())
             .count();
         let mut below = before.clone();
+
         if still_listed != before.children.len() {
             let mut listed = self.children.iter().map(|slot| &*slot.name).peekable();
             let deleted = before.children.keys().filter(|name| {
@@ -255,6 +268,7 @@ impl PartialDirectory {
             });
             deleted.for_each(|name| below.remove(name));
         }
+
         let mut is_same = still_listed == before.children.len() && previous.record == self.record;
         for ChildSlot {
             name,
@@ -271,6 +285,7 @@ impl PartialDirectory {
                 None => below.remove(&name),
             }
         }
+
         if is_same {
             Child(previous.clone())
         } else {

@@ -25,6 +25,7 @@ impl Record {
                 ephemeral_owner,
                 ..
             } = earlier.stat;
+
             stat = Stat {
                 czxid,
                 ctime,

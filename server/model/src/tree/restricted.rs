@@ -44,10 +44,12 @@ fn restrict(
     if let Some((_, restricted)) = earlier.filter(|(before, _)| *before == full) {
         return Some(restricted.clone());
     }
+
     let znode = &full.0;
     if znode.below.is_none() && !rules.is_masked() {
         return Some(full.clone());
     }
+
     // Start with the earlier result, or with all children if nothing below was restricted.
     let base = earlier
         .filter(|(before, restricted)| before != restricted)
@@ -57,6 +59,7 @@ fn restrict(
     let mut below = base.below.as_deref().cloned().unwrap_or_default();
     let none = Znode::default();
     let before = earlier.map_or(&none, |(before, _)| before.znode());
+
     for change in before.child_map().diff(znode.child_map()) {
         let (name, old, new) = match change {
             DiffItem::Add(name, new) => (name, None, Some(new)),
@@ -66,6 +69,7 @@ fn restrict(
             } => (name, Some(old), Some(new)),
             DiffItem::Remove(name, old) => (name, Some(old), None),
         };
+
         let visible = new.and_then(|new| {
             let Some(rules) = rules.of_child(name) else {
                 return Some(new.clone());
@@ -74,6 +78,7 @@ fn restrict(
                 earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name));
             restrict(new, &rules, old.zip(old_visible))
         });
+
         is_shared &= visible.as_ref() == new;
         match visible {
             _ if below.children.get(name) == visible.as_ref() => {}
@@ -81,14 +86,17 @@ fn restrict(
             None => below.remove(name),
         }
     }
+
     if is_shared && !rules.is_masked() {
         return Some(full.clone());
     }
+
     let mut record = znode.record.clone();
     if rules.is_masked() {
         record.data = Arc::default();
         record.readable = false;
     }
+
     if below.children.len() != znode.child_count() {
         // These would reveal that there are other children.
         record.stat.num_children = i32::try_from(below.children.len()).unwrap_or(i32::MAX);

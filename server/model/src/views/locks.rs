@@ -30,6 +30,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
             .iter_mut()
             .for_each(|holder| holder.state = MemberState::Present);
     }
+
     let mut findings = revision.findings().at(path);
     findings.extend(lease_finding(revision, lock, &directory));
     Some(Lock {
@@ -50,6 +51,7 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
             .directory(path)
             .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some());
     let tenure = revision.history.tenures.get(path).filter(|_| !has_ended);
+
     Lock {
         path: path.clone(),
         kind: lock.kind,
@@ -77,6 +79,7 @@ fn lease_finding(
     let HolderRule::Child { name, .. } = lock.rule else {
         return None;
     };
+
     let (holder, znode) = directory.child(name)?;
     let end = lease_end(znode.data())?;
     let has_ended = end <= revision.at;
@@ -85,6 +88,7 @@ fn lease_finding(
     } else {
         "lease_runs"
     };
+
     let sentence = if has_ended {
         format!(
             "The lease ended at {end:#} by its holder's clock: the next client that asks gets it."
@@ -94,6 +98,7 @@ fn lease_finding(
             "The lease lasts until {end:#} by its holder's clock, even if the holder's session ends before."
         )
     };
+
     Some(lock_finding(
         directory.path,
         code,
@@ -137,21 +142,25 @@ pub fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<L
 /// The names that texts about a lock must not reveal: those of hidden znodes in its directory, and the identities of its masked members.
 pub fn hidden_names(revision: &Revision, path: &ZnodePath) -> BTreeSet<String> {
     const MAX_MENTIONED: usize = 1_000;
+
     let (Some(lock), Some(directory)) =
         (revision.full().lock(path), revision.full().directory(path))
     else {
         return BTreeSet::new();
     };
+
     let holders = lock.rule.holders(&directory, MAX_MENTIONED);
     let members = holders
         .into_iter()
         .chain(lock.rule.waiters(&directory, MAX_MENTIONED));
+
     let hidden_identities = members.filter_map(|member| {
         let visible = revision.visible_member(member.clone());
         member
             .identity
             .filter(|_| visible.is_none_or(|visible| visible.identity.is_none()))
     });
+
     let mut names: BTreeSet<String> = hidden_identities.collect();
     if revision.hidden_children(path) > 0 {
         let visible = revision.tree.get(path);
@@ -166,18 +175,21 @@ pub fn hidden_names(revision: &Revision, path: &ZnodePath) -> BTreeSet<String> {
                 .map(str::to_owned),
         );
     }
+
     names
 }
 
 fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &str) -> bool {
     /// The maximum number of holders and of waiters that are searched.
     const MAX_SCANNED: usize = 200;
+
     if query.is_empty() || path.as_str().to_lowercase().contains(query) {
         return true;
     }
     let Some(directory) = revision.full().directory(path) else {
         return false;
     };
+
     let is_match = |member: &Member| {
         member
             .identity
@@ -187,6 +199,7 @@ fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &s
                 .session
                 .is_some_and(|session| session.to_string().contains(query))
     };
+
     let has_match = |members| revision.visible_members(members).iter().any(is_match);
     has_match(lock.rule.holders(&directory, MAX_SCANNED))
         || has_match(lock.rule.waiters(&directory, MAX_SCANNED))

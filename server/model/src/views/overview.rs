@@ -16,6 +16,7 @@ pub const MAX_OVERVIEW_FINDINGS: usize = 20;
 
 pub fn overview(revision: &Revision) -> Overview {
     const MAX_ROWS: usize = 10;
+
     let catalog = &revision.catalog;
     let waits = revision.wait_analysis();
     let findings = revision.findings();
@@ -31,12 +32,14 @@ pub fn overview(revision: &Revision) -> Overview {
             *path,
         )
     });
+
     let deadlocks = deadlocks(revision);
     let deadlocked: BTreeSet<&ZnodePath> = deadlocks
         .iter()
         .flat_map(|deadlock| &deadlock.members)
         .map(|member| &member.holds)
         .collect();
+
     let with_findings = findings
         .all
         .iter()
@@ -44,9 +47,11 @@ pub fn overview(revision: &Revision) -> Overview {
             FindingSubject::Lock(path) => Some(path),
             _ => None,
         });
+
     let held = catalog.locks.iter().filter(|(_, lock)| {
         lock.counts.blocked == 0 && lock.counts.held_by > 0 && lock.kind != LockKind::Group
     });
+
     // Locks with problems, then those that block the most, then others that are held.
     let candidates = deadlocked.iter().copied().chain(with_findings);
     let candidates = candidates.chain(contended.iter().map(|(path, _)| *path));
@@ -56,6 +61,7 @@ pub fn overview(revision: &Revision) -> Overview {
         .filter(|path| revision.lock(path).is_some() && known.insert(*path))
         .take(MAX_ROWS);
     let mut top_locks: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
+
     // Rows of the same severity are sorted by path, so that they keep their positions while the numbers change.
     top_locks.sort_by_cached_key(|lock| {
         let is_deadlocked = deadlocked.contains(&lock.path);
@@ -66,6 +72,7 @@ pub fn overview(revision: &Revision) -> Overview {
         };
         (Reverse(worst), lock.path.clone())
     });
+
     let oldest = queue_paths(revision, "", QueueSort::Oldest);
     let mut top_queues: Vec<Queue> = oldest
         .iter()
@@ -73,6 +80,7 @@ pub fn overview(revision: &Revision) -> Overview {
         .filter_map(|path| queue(revision, path))
         .collect();
     top_queues.sort_by_cached_key(|queue| (Reverse(worst(&queue.findings)), queue.path.clone()));
+
     let blocked = catalog.locks.values().map(|lock| lock.counts.blocked);
     Overview {
         locks: saturating_u32(revision.locks().count()),

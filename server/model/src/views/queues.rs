@@ -23,10 +23,12 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     if let Some(sample) = revision.queue_samples.get(path) {
         return Some(Queue::clone(sample));
     }
+
     let queue = revision.queue(path)?;
     // These would reveal how many items are hidden, and when they came.
     let has_hidden = revision.hidden_children(&queue.items) > 0;
     let flow = revision.history.flows.get(path).filter(|_| !has_hidden);
+
     Some(Queue {
         path: path.clone(),
         kind: queue.kind,
@@ -51,6 +53,7 @@ pub(super) fn item_count(revision: &Revision) -> u64 {
         .queues
         .values()
         .map(|queue| visible_depth(revision, queue));
+
     depths
         .chain(revision.queue_samples.values().map(|queue| queue.depth))
         .map(u64::from)
@@ -62,17 +65,21 @@ fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
     if revision.hidden_children(&queue.items) == 0 {
         return queue.depth;
     }
+
     let directory = |tree: &Tree| {
         tree.get(&queue.items)
             .map(|znode| znode.child_map().clone())
     };
+
     let all = directory(&revision.full().tree).unwrap_or_default();
     let visible = directory(&revision.tree).unwrap_or_default();
     let index = revision.catalog.member_indexes.get(&queue.items);
+
     let is_item = |name: &Name, znode: &Znode| {
         let classified = index.and_then(|index| index.classify(&queue.items, name, znode));
         classified.is_some_and(|child| child.kind == queue.item_kind)
     };
+
     let changes = all.diff(&visible);
     let hidden = changes.filter(
         |change| matches!(change, DiffItem::Remove(name, child) if is_item(name, child.znode())),

@@ -21,6 +21,7 @@ pub fn trial(
     toml: String,
 ) -> Result<RecipeTrial, DeclarationError> {
     const MAX_MATCHES: usize = 10;
+
     let declarations = Declarations::default().with(declared)?;
     let mut trial = RecipeTrial {
         toml,
@@ -35,6 +36,7 @@ pub fn trial(
         if znode.child_count() == 0 && znode.is_ephemeral() {
             continue;
         }
+
         trial.paths += 1;
         let hands_off = hands_off(revision.full(), &path);
         trial.protected += u32::from(hands_off.is_some());
@@ -45,6 +47,7 @@ pub fn trial(
             trial.recognised += u32::from(is_recognised);
             continue;
         }
+
         let found = TrialMatch {
             hands_off: hands_off.map(str::to_owned),
             ..match_directory(revision, declared, &path)
@@ -52,6 +55,7 @@ pub fn trial(
         trial.recognised += u32::from(found.members > 0 || found.others == 0);
         trial.matches.push(found);
     }
+
     Ok(trial)
 }
 
@@ -65,6 +69,7 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     {
         set_entry(&mut indexes, path, MemberIndex::of(path, znode, None));
     }
+
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
         Detection::Lock(lock) => lock.recipe.hands_off,
         Detection::Queue(queue) => queue.recipe.hands_off,
@@ -77,12 +82,14 @@ fn match_directory(
     path: &ZnodePath,
 ) -> TrialMatch {
     const MAX_HOLDERS: usize = 3;
+
     let tree = &revision.tree;
     let mut found = TrialMatch {
         path: path.clone(),
         today: recipe(revision, path),
         ..TrialMatch::default()
     };
+
     let index = tree
         .get(path)
         .and_then(|znode| MemberIndex::of(path, znode, Some(declared)));
@@ -93,9 +100,11 @@ fn match_directory(
     let Some(directory) = Directory::at(tree, &indexes, path) else {
         return found;
     };
+
     let members = directory.member_count(declared.member_kind());
     found.members = saturating_u32(members);
     found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
+
     match detect(&directory) {
         Some(Detection::Lock(lock)) if lock.recipe.declared.is_some() => {
             found.waiting = lock.counts.blocked;
@@ -106,5 +115,6 @@ fn match_directory(
         }
         _ => {}
     }
+
     found
 }

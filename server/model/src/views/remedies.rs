@@ -9,15 +9,18 @@ use crate::revision::Revision;
 /// The remedies for the first holders of a lock, sorted by path, and the cures for the lock itself.
 pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
     const MAX_HOLDERS: usize = 20;
+
     let Some((lock, directory)) = revision.lock(path).zip(revision.full().directory(path)) else {
         return (Vec::new(), Vec::new());
     };
+
     let holders = revision.visible_members(lock.rule.holders(&directory, MAX_HOLDERS));
     let mut remedies: Vec<HolderRemedies> = holders
         .iter()
         .map(|holder| holder_remedies(revision, holder))
         .collect();
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
+
     let cures = cures(revision.full(), path).into_iter();
     let cures = cures
         .map(|(target, why)| remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| why));
@@ -40,6 +43,7 @@ fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
             |plan| join_sentences(plan.warnings.iter().take(1)),
         ),
     ];
+
     HolderRemedies {
         path: holder.path.clone(),
         remedies,
@@ -73,6 +77,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         };
         return Remedy::refused(RemedyKind::Stop, why, RefusalCode::NotAllowed);
     };
+
     let info = revision.session_report.clients.get(&session);
     let client = info.and_then(|info| info.client.clone());
     let server = info.and_then(|info| info.server.clone());
@@ -81,6 +86,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let expires = info
         .and_then(|info| info.expires)
         .filter(|_| is_disconnected);
+
     let timeout = info.and_then(|info| info.timeout_ms).map_or_else(
         || "its timeout".to_owned(),
         |ms| format!("its timeout of {} s", f64::from(ms) / 1_000.0),
@@ -97,6 +103,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         } else {
             format!("within {timeout}")
         };
+
         format!(
             "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client gets \
              the lock. Waiting may be enough.{others}"
@@ -111,6 +118,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
              killed.{others}"
         )
     };
+
     Remedy {
         client,
         server,

@@ -17,6 +17,7 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
         .ephemerals
         .sessions()
         .map(|id| summary(revision, id));
+
     // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
     let mut rows: Vec<Session> = if query.is_empty() {
         sessions.collect()
@@ -29,12 +30,14 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let total = saturating_u32(rows.len());
     rows.sort_by(Session::order);
     rows.truncate(limit);
+
     if query.is_empty() {
         rows = rows
             .into_iter()
             .map(|row| with_locks(revision, row))
             .collect();
     }
+
     SessionList {
         total,
         rows,
@@ -46,6 +49,7 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
 pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     /// The maximum number of contenders that hold or wait, and of ephemeral znodes.
     const MAX_LISTED: usize = 200;
+
     let sources = revision.session_report.sources.clone();
     let ephemerals = &revision.catalog.ephemerals;
     if ephemerals.count(id) == 0 && !revision.session_report.clients.contains_key(&id) {
@@ -54,6 +58,7 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
             ..SessionDetail::default()
         };
     }
+
     let memberships = memberships(revision, id);
     let in_state = |states: &[MemberState]| {
         let matching = memberships
@@ -61,6 +66,7 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
             .filter(|membership| states.contains(&membership.member.state));
         matching.take(MAX_LISTED).cloned().collect()
     };
+
     SessionDetail {
         session: Some(Box::new(with_locks(revision, summary(revision, id)))),
         holds: in_state(&[MemberState::Holding]),
@@ -102,6 +108,7 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
 
 fn with_locks(revision: &Revision, session: Session) -> Session {
     const MAX_LOCKS: usize = 100;
+
     let memberships = memberships(revision, session.session);
     let identity = memberships
         .iter()
@@ -109,10 +116,12 @@ fn with_locks(revision: &Revision, session: Session) -> Session {
     let held = memberships
         .into_iter()
         .filter(|membership| membership.member.state == MemberState::Holding);
+
     let mut known = BTreeSet::new();
     let held = held
         .map(|membership| membership.lock)
         .filter(|lock| known.insert(lock.clone()));
+
     Session {
         identity,
         holds: held.take(MAX_LOCKS).collect(),
@@ -123,20 +132,24 @@ fn with_locks(revision: &Revision, session: Session) -> Session {
 /// The contenders that a session owns, the oldest first.
 fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     const MAX_SCANNED: usize = 2_000;
+
     let mut awaited_by_leases: BTreeSet<ZnodePath> = BTreeSet::new();
     let mut memberships = Vec::new();
     for (_, path) in revision.catalog.ephemerals.owned_by(id).take(MAX_SCANNED) {
         let Some((lock_path, lock)) = revision.lock_of(path) else {
             continue;
         };
+
         let member = revision
             .full()
             .directory(&lock_path)
             .and_then(|directory| lock.rule.member(&directory, path));
         let Some(member) = member else { continue };
+
         if member.state == MemberState::Pending {
             awaited_by_leases.extend(member.waits_for.clone());
         }
+
         memberships.push(LockMembership {
             lock: lock_path,
             kind: lock.kind,
@@ -144,6 +157,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
             blocked: lock.counts.blocked,
         });
     }
+
     // The first waiter of a semaphore and its pending lease are one waiter.
     memberships.retain(
         |LockMembership {
@@ -158,6 +172,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
             *state != MemberState::Waiting || !has_lease
         },
     );
+
     let visible = |membership: LockMembership| {
         Some(LockMembership {
             member: revision.visible_member(membership.member)?,

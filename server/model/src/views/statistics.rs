@@ -31,6 +31,7 @@ pub fn statistics(revision: &Revision) -> Statistics {
         };
         *locks.entry((lock.kind, state)).or_default() += 1;
     }
+
     let contended = || contended_locks(revision).map(|(_, lock)| lock.counts);
     Statistics {
         locks,

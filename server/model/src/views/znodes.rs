@@ -13,12 +13,14 @@ use crate::tree::Znode;
 pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
     let znode = revision.tree.get(path)?;
     let data = znode.data();
+
     // Masked data is not truncated.
     let mirrored_length = revision
         .full()
         .tree
         .get(path)
         .map_or(0, |znode| znode.data().len());
+
     Some(Node {
         path: path.clone(),
         stat: *znode.stat(),
@@ -60,8 +62,10 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
             ..ChildList::default()
         };
     };
+
     let (total, sort) = count_children(znode, range);
     let limit = range.limit as usize;
+
     // By name, the next child takes the place of a missing one.
     let is_at =
         |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
@@ -71,6 +75,7 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
         position.saturating_sub(limit / 2)
     });
     let rows = sorted(znode, range, sort).skip(start).take(limit);
+
     ChildList {
         stat: Some(*znode.stat()),
         readable: is_readable(revision, &range.path, znode),
@@ -109,6 +114,7 @@ pub fn children_after(
     let znode = revision.tree.get(&range.path)?;
     let (total, sort) = count_children(znode, range);
     let limit = range.limit as usize;
+
     let last = after.map(|cursor| {
         let (key, name) = cursor.split_once('/').unwrap_or(("", cursor));
         let known = || {
@@ -118,6 +124,7 @@ pub fn children_after(
         };
         (key.parse().unwrap_or_else(|_| known()), name)
     });
+
     let mut found: Vec<_> = match (sort, last) {
         (ChildSort::Name, Some((_, name))) => znode
             .children_after(name)
@@ -131,6 +138,7 @@ pub fn children_after(
     };
     let has_more = found.len() > limit;
     found.truncate(limit);
+
     let next = found
         .last()
         .filter(|_| has_more)
@@ -138,10 +146,12 @@ pub fn children_after(
             ChildSort::Name => (*name).to_owned(),
             _ => format!("{}/{name}", sort_key(sort, name, child)),
         });
+
     let rows = found
         .into_iter()
         .map(|(name, child)| child_row(revision, range, name, child))
         .collect();
+
     Some(ChildPage {
         total: total as u64,
         sort,
@@ -156,6 +166,7 @@ fn count_children(znode: &Znode, range: &ChildRange) -> (usize, ChildSort) {
         "" => znode.child_count(),
         query => znode.children().filter(matches(query)).count(),
     };
+
     (
         total,
         if total > ChildSort::MAX_CHILDREN as usize {
@@ -209,6 +220,7 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
     let readable = path
         .as_ref()
         .is_none_or(|path| is_readable(revision, path, znode));
+
     let path = path.filter(|_| may_be_directory);
     Child {
         name: name.to_owned(),

@@ -19,6 +19,7 @@ type Graph = DiGraph<(), (), usize>;
 pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     let sessions = input.sessions.len();
     let locks = input.locks.len();
+
     // The nodes are the sessions, the locks, the waiters of the first lock, those of the second lock, and so on.
     let mut first_waiters = Vec::with_capacity(locks);
     let mut nodes = sessions + locks;
@@ -26,6 +27,7 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
         first_waiters.push(nodes);
         nodes += lock.waiters.len();
     }
+
     let reachable = Reachability::of(&graph(input, &first_waiters, nodes), sessions + locks);
     // In a cycle a session can reach its own waiters, but it does not block itself.
     let own = |session: usize| {
@@ -38,6 +40,7 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
             .filter(|waiter| reachable.component[*waiter] == component)
             .count()
     };
+
     let by_session = (0..sessions).map(|session| {
         saturating_u32(
             reachable
@@ -45,6 +48,7 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
                 .saturating_sub(own(session)),
         )
     });
+
     let by_lock = input.locks.iter().enumerate().map(|(index, lock)| {
         saturating_u32(
             reachable
@@ -61,6 +65,7 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
     for _ in 0..nodes {
         graph.add_node(());
     }
+
     let mut add_edge = |from: usize, to: usize| {
         graph.add_edge(NodeIndex::new(from), NodeIndex::new(to), ());
     };
@@ -68,6 +73,7 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
         for session in lock.holders.iter().filter_map(|holder| holder.session) {
             add_edge(session, sessions + index);
         }
+
         for (waiter_index, waiter) in lock.waiters.iter().enumerate() {
             let from = match waiter.waits_for {
                 None => sessions + index,
@@ -79,6 +85,7 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
             }
         }
     }
+
     graph
 }
 
@@ -103,6 +110,7 @@ impl Reachability {
                 own_waiters[index] += usize::from(node.index() >= first_waiter);
             }
         }
+
         let mut successors: Vec<Vec<usize>> = vec![Vec::new(); components.len()];
         let mut predecessor_counts = vec![0_usize; components.len()];
         for (index, nodes) in components.iter().enumerate() {
@@ -118,6 +126,7 @@ impl Reachability {
                 .for_each(|other| predecessor_counts[*other] += 1);
             successors[index] = others;
         }
+
         let total: usize = own_waiters.iter().sum();
         let mut waiters: Vec<usize> = Vec::with_capacity(components.len());
         let mut is_tree: Vec<bool> = Vec::with_capacity(components.len());
@@ -125,12 +134,14 @@ impl Reachability {
             steps_left: MAX_STEPS,
             visited_from: vec![usize::MAX; components.len()],
         };
+
         for index in 0..components.len() {
             is_tree.push(
                 successors[index]
                     .iter()
                     .all(|other| predecessor_counts[*other] == 1 && is_tree[*other]),
             );
+
             let found = if is_tree[index] {
                 None
             } else {
@@ -143,6 +154,7 @@ impl Reachability {
                 + own_waiters[index];
             waiters.push(found.unwrap_or_else(|| sum.min(total)));
         }
+
         Self { component, waiters }
     }
 
@@ -168,6 +180,7 @@ impl Search {
         let mut open = vec![start];
         let mut sum = 0;
         self.visited_from[start] = start;
+
         while let Some(index) = open.pop() {
             sum += waiters[index];
             self.steps_left = self.steps_left.checked_sub(1 + successors[index].len())?;
@@ -178,6 +191,7 @@ impl Search {
                 }
             }
         }
+
         Some(sum)
     }
 }

@@ -33,6 +33,7 @@ pub(super) fn find(
 ) -> Vec<TrackedDeadlock> {
     let stuck = StuckSessions::of(input);
     let sessions = input.sessions.len();
+
     // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
     let mut edges = Vec::new();
     for session in (0..sessions).filter(|session| stuck.sessions[*session]) {
@@ -42,6 +43,7 @@ pub(super) fn find(
                 .iter()
                 .map(|(lock, _)| (session, sessions + lock)),
         );
+
         edges.extend(
             input.sessions[session]
                 .holds
@@ -49,6 +51,7 @@ pub(super) fn find(
                 .map(|lock| (sessions + lock, session)),
         );
     }
+
     let graph = DiGraph::<(), (), usize>::from_edges(edges);
     let deadlocks = kosaraju_scc(&graph).into_iter().filter_map(|component| {
         let mut members: Vec<usize> = component.iter().map(|node| node.index()).collect();
@@ -56,6 +59,7 @@ pub(super) fn find(
         members.sort_by_key(|session| input.sessions[*session].id);
         (members.len() > 1).then(|| describe(state, input, &stuck, members, known))?
     });
+
     let mut deadlocks: Vec<TrackedDeadlock> = deadlocks.collect();
     deadlocks.sort_by(|a, b| a.links.cmp(&b.links));
     deadlocks
@@ -85,24 +89,28 @@ impl StuckSessions {
             .iter()
             .map(|session| !session.waits.is_empty())
             .collect();
+
         let holders = input.locks.iter().map(|lock| {
             let holders: BTreeSet<usize> = lock
                 .holders
                 .iter()
                 .filter_map(|holder| holder.session)
                 .collect();
+
             LockHolders {
                 stuck: holders.iter().filter(|session| sessions[**session]).count(),
                 sessions: holders,
                 has_persistent: lock.holders.iter().any(|holder| holder.session.is_none()),
             }
         });
+
         let mut stuck = Self {
             holders: holders.collect(),
             sessions,
         };
         let mut blocking_counts: Vec<usize> = Vec::with_capacity(input.sessions.len());
         let mut free = Vec::new();
+
         for (index, session) in input.sessions.iter().enumerate() {
             let locks: BTreeSet<usize> = session.waits.iter().map(|(lock, _)| *lock).collect();
             blocking_counts.push(
@@ -115,6 +123,7 @@ impl StuckSessions {
                 free.push(index);
             }
         }
+
         while let Some(session) = free.pop() {
             // A session that can continue releases its locks.
             let held: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
@@ -128,8 +137,10 @@ impl StuckSessions {
                     }
                 }
             }
+
             stuck.sessions[session] = false;
         }
+
         stuck
     }
 
@@ -161,6 +172,7 @@ impl StuckSessions {
         let is_other = |waiter: &usize| *waiter != session && self.sessions[*waiter];
         let waiters: BTreeSet<usize> = waiters.filter(is_other).collect();
         let is_holder = |waiter: &usize| holders.sessions.contains(waiter);
+
         match holders.stuck {
             _ if input.locks[lock].any_holder => {
                 let all_stuck = self.all_stuck(input, lock);
@@ -217,6 +229,7 @@ fn describe(
 ) -> Option<TrackedDeadlock> {
     /// A deadlock is confirmed after this time. By then the mirror has seen any release that preceded its newest znode.
     const CONFIRMED_AFTER_MS: u64 = 1_000;
+
     let cycle = find_cycle(input, stuck, &sessions)?;
     let waiter = |step: &CycleStep| &input.locks[step.lock].waiters[step.waiter];
     let links = with_held_locks(&cycle).filter_map(|(step, held)| {
@@ -227,6 +240,7 @@ fn describe(
             waiter(step).czxid,
         ))
     });
+
     let links: Vec<DeadlockLink> = links.collect();
     let members = with_held_locks(&cycle).map(|(step, held)| DeadlockMember {
         session: input.sessions[step.session].id,
@@ -234,6 +248,7 @@ fn describe(
         holds: input.locks[held].path.clone(),
         waits_for: input.locks[step.lock].path.clone(),
     });
+
     let newest = cycle.iter().map(|step| waiter(step).since).max()?;
     // The clock of the servers may be ahead of the console's.
     let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
@@ -243,6 +258,7 @@ fn describe(
         confirmed: since.millis_until(state.at) >= CONFIRMED_AFTER_MS,
         victim: find_victim(state, input, &cycle),
     };
+
     Some(TrackedDeadlock {
         deadlock,
         links,
@@ -259,6 +275,7 @@ fn find_cycle(
 ) -> Option<Vec<CycleStep>> {
     let start = *sessions.first()?;
     let members: BTreeSet<usize> = sessions.iter().copied().collect();
+
     // The step that led to each session.
     let mut steps: BTreeMap<usize, CycleStep> = BTreeMap::new();
     let mut known_locks = BTreeSet::new();
@@ -271,10 +288,12 @@ fn find_cycle(
                 waiter,
             };
             let holders = &stuck.holders[lock].sessions;
+
             // The holders of a lock are visited once, but one of them does not visit itself.
             if !holders.contains(&session) && !known_locks.insert(lock) {
                 continue;
             }
+
             for holder in holders
                 .iter()
                 .filter(|holder| members.contains(holder) && **holder != session)
@@ -286,6 +305,7 @@ fn find_cycle(
                     cycle.reverse();
                     return Some(cycle);
                 }
+
                 if let Entry::Vacant(vacant) = steps.entry(*holder) {
                     vacant.insert(step);
                     open.push_back(*holder);
@@ -293,6 +313,7 @@ fn find_cycle(
             }
         }
     }
+
     None
 }
 
@@ -306,6 +327,7 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
 /// still block a writer.
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
+
     let count_waiters = |session: usize| {
         let locks: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
         locks
@@ -313,6 +335,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             .map(|lock| input.locks[*lock].waiters.len())
             .sum::<usize>()
     };
+
     let mut candidates: Vec<_> = with_held_locks(cycle)
         .take(MAX_CANDIDATES)
         .map(|(step, held)| {
@@ -324,6 +347,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             )
         })
         .collect();
+
     candidates.sort_unstable();
     candidates
         .into_iter()
@@ -336,6 +360,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             let holder = holder(lock, session).filter(|_| lock.any_holder || is_only)?;
             let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
             plan(state, "", &Action::Release(target)).ok()?;
+
             let next = lock.waiters.first().and_then(|waiter| waiter.session);
             let next = next.map(|next| format!(" {} gets it next.", session_name(input, next)));
             let sentence = format!(
@@ -344,6 +369,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 session_name(input, session),
                 next.unwrap_or_default()
             );
+
             let lock = lock.path.clone();
             let member = holder.path.clone();
             Some(Victim {

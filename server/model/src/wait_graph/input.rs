@@ -54,6 +54,7 @@ impl WaitInput {
     pub(super) fn of(state: &ClusterState) -> Self {
         /// Limits the time for a directory with a million contenders.
         const MAX_CONTENDERS: usize = 50_000;
+
         let mut input = Self::default();
         for (path, lock) in state
             .catalog
@@ -64,6 +65,7 @@ impl WaitInput {
             let Some(directory) = state.directory(path) else {
                 continue;
             };
+
             let lock_index = input.locks.len();
             let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
             let holders: Vec<Contender> = holders
@@ -71,6 +73,7 @@ impl WaitInput {
                 .collect();
             let mut waiters: Vec<Contender> = Vec::new();
             let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
+
             for member in lock.rule.waiters(&directory, MAX_CONTENDERS) {
                 // Most waiters wait for their predecessor.
                 let last = waiters.last().map(|last| &last.path);
@@ -80,31 +83,37 @@ impl WaitInput {
                     None => None,
                 };
                 indexes.insert(member.path.clone(), waiters.len());
+
                 // The owner of a pending lease has queued before it created the lease.
                 let queued = lock
                     .counts
                     .waiting_since
                     .filter(|_| member.state == MemberState::Pending);
                 let waiter = input.contender(member, waits_for);
+
                 waiters.push(Contender {
                     since: queued.unwrap_or(waiter.since),
                     ..waiter
                 });
             }
+
             for session in holders.iter().filter_map(|holder| holder.session) {
                 input.sessions[session].holds.push(lock_index);
             }
+
             for (index, waiter) in waiters.iter().enumerate() {
                 if let Some(session) = waiter.session {
                     input.sessions[session].waits.push((lock_index, index));
                 }
             }
+
             let any_holder = lock.kind == LockKind::Semaphore;
             let has_free_lease = any_holder
                 && lock
                     .capacity
                     .is_some_and(|capacity| lock.counts.held_by < capacity);
             let path = path.clone();
+
             input.locks.push(ContendedLock {
                 path,
                 any_holder,
@@ -113,6 +122,7 @@ impl WaitInput {
                 waiters,
             });
         }
+
         input
     }
 
@@ -134,6 +144,7 @@ impl WaitInput {
             ..
         } = member;
         let session = session.map(|id| self.add_session(id, identity));
+
         Contender {
             path,
             session,
@@ -153,6 +164,7 @@ impl WaitInput {
             });
             self.sessions.len() - 1
         });
+
         let session = &mut self.sessions[index];
         session.identity = session.identity.take().or(identity);
         index

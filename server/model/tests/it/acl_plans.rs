@@ -57,6 +57,7 @@ fn set_acl_warns_if_console_may_lose_access() {
         }]
     );
     assert!(plan.warnings.is_empty() && plan.always_needs_confirmation());
+
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();
     assert_eq!(plan.warnings[0].code, "console_access");
@@ -77,6 +78,7 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
             Err(RefusalCode::NotAllowed)
         );
     }
+
     for invalid in [
         anyone(0),
         anyone(32),
@@ -99,15 +101,18 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
             acl[1]
         );
     }
+
     assert_eq!(
         set_acl(&revision, "/app/config", &[anyone(31), anyone(1)]),
         Err(RefusalCode::BadRequest)
     );
+
     let redacted = entry("digest", "ana:x", 31);
     assert_eq!(
         set_acl(&revision, "/app/config", &[anyone(31), redacted]),
         Err(RefusalCode::NoAuth)
     );
+
     let holder = first_lock(&revision).holders[0].path.to_string();
     for path in ["/", "/zookeeper/quota", "/zooscope/ops", &holder] {
         assert_eq!(
@@ -131,6 +136,7 @@ fn acl_is_set_for_locks_in_use() {
             .collect();
         Ok((tree.znodes.len(), codes))
     };
+
     assert_eq!(
         codes("/app", &[anyone(31)]),
         Ok((4, vec!["contains_recipes".to_owned()]))
@@ -150,6 +156,7 @@ fn acl_is_set_for_locks_in_use() {
         codes("/zookeeper", &[anyone(31)]),
         Err(RefusalCode::NotAllowed)
     );
+
     let long: Vec<_> = (0..100)
         .map(|number| entry("ip", &format!("10.0.0.{number}"), 31))
         .collect();
@@ -166,6 +173,7 @@ fn acl_is_set_for_locks_in_use() {
         Err(RefusalCode::BadRequest),
         "this would be one transaction"
     );
+
     assert_eq!(
         plan_tree_part(&revision, "demo", &part)
             .unwrap()
@@ -181,12 +189,14 @@ fn acl_of_too_large_subtree_is_refused() {
     for number in 0..SetAcl::MAX_ZNODES - 1 {
         tree.dir(&format!("/many/{number}"));
     }
+
     let revision = tree.revision();
     let action = request(&revision, "/many", &[anyone(31)]);
     assert_eq!(
         acl_tree(&revision, &action).unwrap().znodes.len(),
         SetAcl::MAX_ZNODES
     );
+
     tree.dir("/many/more");
     let refusal = acl_tree(&tree.after(&revision), &action).unwrap_err();
     assert_eq!(refusal.code, RefusalCode::DataTooLarge);
@@ -200,6 +210,7 @@ fn restore_writes_old_acls_back() {
         acl: vec![anyone(31)],
         ..saved(path, czxid, 0)
     };
+
     let restore = |saved: &[SavedZnode]| restore(&revision, Restoration::SetAcl, saved);
     let czxid = |path| target(&revision, path).czxid;
     let config = saved("/app/config", czxid("/app/config"));
@@ -210,11 +221,13 @@ fn restore_writes_old_acls_back() {
         plan.steps
     );
     assert_eq!(Restoration::of(&plan), Restoration::SetAcl);
+
     let recreated = saved("/app/lock", Zxid(99));
     assert_eq!(
         restore(std::slice::from_ref(&recreated)),
         Err(RefusalCode::Changed)
     );
+
     let plan = restore(&[saved("/app", czxid("/app")), config, recreated]).unwrap();
     assert_eq!(
         (plan.steps.len(), plan.excluded.len()),

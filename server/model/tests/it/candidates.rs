@@ -44,17 +44,21 @@ fn unknown_lock_is_found_by_its_watches() {
     // The last contender watches nobody, and the directory is still a lock. After it is recreated, it is not.
     zk.delete(&members[0]);
     zk.delete(&members[1]);
+
     let one = zk.after(&found);
     assert_eq!(lock_at(&one, "/workers").held_by, 1);
     zk.delete(&members[2]);
+
     let idle = zk.after(&one);
     assert_eq!(lock_at(&idle, "/workers").held_by, 0);
     add_contenders(&mut zk, &[4, 5]);
+
     let contended = zk.after(&idle);
     assert_eq!(lock_at(&contended, "/workers").blocked, 1);
     let mut recreated = TestTree::default();
     recreated.advance(1_000);
     add_contenders(&mut recreated, &[4, 5]);
+
     assert_eq!(
         views::lock(&recreated.after(&contended), &at("/workers"), 9),
         None
@@ -99,6 +103,7 @@ fn lock_candidates_have_numbers_and_several_sessions() {
         for (name, session) in children {
             zk.ephemeral(&format!("/workers/{name}"), *session);
         }
+
         assert_eq!(
             !zk.revision().lock_candidates().is_empty(),
             is_candidate,

@@ -41,6 +41,7 @@ fn children_are_sorted_in_each_order() {
     zk.create("/d/a/x/y", 0, b"12");
     zk.create("/d/a/z", 0, b"");
     zk.create("/d/other", 0, b"123");
+
     let revision = zk.revision();
     for (sort, expected) in [
         (ChildSort::Name, ["a", "b-9", "node10", "other"]),
@@ -54,6 +55,7 @@ fn children_are_sorted_in_each_order() {
         assert_eq!((names(&list), list.sort), (expected.to_vec(), sort));
         assert_eq!((list.descendants, list.subtree_bytes), (7, 12));
         assert!(list.rows.is_sorted_by(|a, b| a.order(b, sort).is_lt()));
+
         for limit in 1..4 {
             assert_eq!(
                 paged_names(&revision, &range(sort, limit)),
@@ -70,11 +72,13 @@ fn page_continues_after_a_deleted_child() {
     for (name, size) in [("a", 1), ("b", 3), ("c", 2)] {
         zk.create(&format!("/d/{name}"), 0, &vec![0; size]);
     }
+
     let by_size = range(ChildSort::Size, 2);
     let next = views::children_after(&zk.revision(), &by_size, None)
         .unwrap()
         .next;
     zk.delete("/d/c");
+
     let rest = views::children_after(&zk.revision(), &by_size, next.as_deref()).unwrap();
     assert_eq!(
         (rest.rows[0].name.as_str(), rest.rows.len(), rest.next),
@@ -88,6 +92,7 @@ fn range_is_centred_on_a_child() {
     for number in 0..20 {
         zk.create(&format!("/d/n{number:02}"), 0, &vec![b'x'; 300 + number]);
     }
+
     let revision = zk.revision();
     let around = |sort, name: &str| {
         let range = ChildRange {
@@ -97,6 +102,7 @@ fn range_is_centred_on_a_child() {
         };
         views::children(&revision, &range)
     };
+
     let list = around(ChildSort::Name, "n12");
     assert_eq!(
         (names(&list), list.start, list.total),
@@ -109,6 +115,7 @@ fn range_is_centred_on_a_child() {
         "the place of a missing name"
     );
     assert_eq!(around(ChildSort::Name, "n00").start, 0);
+
     assert_eq!(
         names(&around(ChildSort::Size, "n12")),
         ["n14", "n13", "n12", "n11"]
@@ -121,6 +128,7 @@ fn large_directories_are_sorted_by_name() {
     for number in 0..=ChildSort::MAX_CHILDREN {
         zk.create(&format!("/d/{number:06}"), 0, b"");
     }
+
     let revision = zk.revision();
     let newest = range(ChildSort::Created, 1);
     let list = views::children(&revision, &newest);
@@ -131,6 +139,7 @@ fn large_directories_are_sorted_by_name() {
             .sort,
         ChildSort::Name
     );
+
     let some = ChildRange {
         query: "0100".to_owned(),
         ..newest

@@ -34,6 +34,7 @@ fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
         0,
         b"poison",
     );
+
     let letter = DeadLetterOrigin {
         queue: at("/app/q"),
         origin: at(origin),
@@ -51,6 +52,7 @@ fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
         0,
         &data,
     );
+
     zk
 }
 
@@ -84,6 +86,7 @@ fn dead_letter_plan_stores_origin() {
             },
         ]
     );
+
     let taken = item(&recorded, queue.as_str(), 0);
     assert_eq!(move_item(&recorded, &taken, None), Err(RefusalCode::Taken));
     let steps = move_item(&recorded, &free, Some("/dead/letters"))
@@ -93,10 +96,12 @@ fn dead_letter_plan_stores_origin() {
     let created: Vec<_> = steps
         .filter(|step| matches!(step, Step::CreateDirectory { .. }))
         .collect();
+
     let directory = |path| Step::CreateDirectory {
         path: at(path),
         acl_of: entries.clone(),
     };
+
     assert_eq!(created, [directory("/dead"), directory("/dead/letters")]);
     for reserved in [
         "/r/kazoo-2.11/lqueue/entries/dead",
@@ -120,9 +125,11 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
     let queue = views::queue(&revision, &directory).unwrap();
     assert_eq!((queue.kind, queue.depth), (QueueKind::DeadLetter, 1));
     assert_eq!(queue.recipe.to_string(), "zooscope.DeadLetters");
+
     let letter = item(&revision, "/app/q-dead-letter", 0);
     assert_eq!(letter.preview.0, b"poison");
     assert_eq!(letter.sequence, None);
+
     let origin = letter.dead_letter_origin.clone().unwrap();
     assert_eq!(
         (origin.reason.as_str(), origin.origin.as_str()),
@@ -145,12 +152,14 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
         ]
     );
     assert!(plan.warnings[0].sentence.contains("it breaks the consumer"));
+
     let plan = try_plan(&revision, &Action::Delete(Target::from(&letter))).unwrap();
     let deleted: Vec<_> = plan
         .deleted_znodes()
         .map(|znode| znode.path.clone())
         .collect();
     assert_eq!(deleted, [letter.path.clone(), origin]);
+
     for action in [
         Action::Requeue(Target::from(&letter).into()),
         Action::DeadLetter(DeadLetter {
@@ -160,6 +169,7 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
     ] {
         assert_eq!(try_plan(&revision, &action), Err(RefusalCode::NotAllowed));
     }
+
     let items = views::items(&revision, &at("/app/q"), 0, 9).unwrap();
     assert_eq!(
         replay(&revision, &items[0]),
@@ -178,11 +188,13 @@ fn dead_letter_without_origin_is_recognised() {
         0,
         b"poison",
     );
+
     let without_origin = zk.after(&empty);
     assert_eq!(
         item(&without_origin, "/app/q-dead-letter", 0).dead_letter_origin,
         None
     );
+
     let complete =
         with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-").after(&without_origin);
     assert!(
@@ -207,11 +219,13 @@ fn foreign_dead_letter_origin_is_refused() {
             "{prefix}"
         );
     }
+
     let mut zk = with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-");
     zk.delete("/app/q/entry-100-0000000004");
     let revision = zk.revision();
     let letter = item(&revision, "/app/q-dead-letter", 0);
     assert!(replay(&revision, &letter).is_ok(), "the queue is empty");
+
     zk.delete("/app/q");
     let revision = zk.revision();
     assert_eq!(
@@ -226,10 +240,12 @@ fn dead_letter_is_not_replayed_into_idle_lock() {
     let prefix = format!("/app/q/{}__lock__", hex(7));
     let mut zk = with_dead_letter(&format!("{prefix}0000000001"), &prefix);
     zk.delete("/app/q/entry-100-0000000004");
+
     let contender = format!("/app/q/{}__lock__0000000002", hex(8));
     zk.ephemeral(&contender, 5);
     let held = zk.revision();
     assert_eq!(lock_at(&held, "/app/q").held_by, 1);
+
     zk.delete(&contender);
     let idle = zk.after(&held);
     assert_eq!(lock_at(&idle, "/app/q").held_by, 0);

@@ -46,6 +46,7 @@ fn names(members: &[zooscope_protocol::Member]) -> Vec<&str> {
 #[test]
 fn invalid_declaration_names_its_key() {
     type Change = fn(&mut Declaration);
+
     let cases: [(Change, &str); 20] = [
         (|d| d.name = String::new(), "name"),
         (|d| d.name = "a b".into(), "name"),
@@ -77,8 +78,10 @@ fn invalid_declaration_names_its_key() {
             "identity",
         ),
     ];
+
     let right = declaration("a", "/app/*", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
     DeclaredRecipe::new(right.clone()).unwrap();
+
     for (change, key) in cases {
         let mut wrong = right.clone();
         change(&mut wrong);
@@ -89,6 +92,7 @@ fn invalid_declaration_names_its_key() {
             "{error}"
         );
     }
+
     let twice = Declarations::default()
         .with(DeclaredRecipe::new(right.clone()).unwrap())
         .unwrap();
@@ -112,6 +116,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
             r"w-(?<sequence>-?\d+)",
         )
     };
+
     let tree = tree(&[
         (
             "/app/eu/locks/a/w-0000000002",
@@ -138,6 +143,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         [at("/app/eu/locks/a"), at("/app/eu/locks/b")],
         "an idle lock, but no directory without members"
     );
+
     let lock = views::lock(&revision, &locks[0], 10).unwrap();
     assert_eq!(lock.recipe.to_string(), "declared.orders");
     assert_eq!(
@@ -151,6 +157,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         lock.waiters[0].waits_for.as_ref(),
         Some(&lock.holders[0].path)
     );
+
     let foreign = lock
         .findings
         .iter()
@@ -158,6 +165,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         .unwrap();
     assert_contains(&foreign.sentence, "w-99999999999");
     assert_contains(&foreign.sentence, "`members`");
+
     let because = views::lock_detection_reason(&revision, &locks[0]);
     assert!(
         because.starts_with("The configuration declares it as `orders`: "),
@@ -220,6 +228,7 @@ fn declared_kinds_have_their_holder_rules() {
         ),
         declaration("crew", "/crew", DeclaredKind::Group, ".*"),
     ]);
+
     let tree = tree(&[
         ("/rw/r0000000001", 1, ""),
         ("/rw/r0000000002", 2, ""),
@@ -242,11 +251,13 @@ fn declared_kinds_have_their_holder_rules() {
         (lock("/lead").kind, lock("/lead").holders[0].mode),
         (LockKind::Election, LockMode::Candidate)
     );
+
     let crew = lock("/crew");
     assert_eq!(
         (crew.kind, names(&crew.holders)),
         (LockKind::Group, vec!["b", "a"])
     );
+
     assert!(
         crew.holders
             .iter()
@@ -272,6 +283,7 @@ fn declared_queues_are_sorted_by_number_or_priority() {
         declaration("bare", "/bare", DeclaredKind::Queue, ".+"),
         declaration("deep", "/deep/**", DeclaredKind::Queue, "item-.*"),
     ]);
+
     let tree = tree(&[
         ("/jobs", 0, ""),
         ("/jobs/job-0000000002", 0, "two"),
@@ -286,16 +298,19 @@ fn declared_queues_are_sorted_by_number_or_priority() {
         ("/deep/x/item-1", 0, ""),
     ]);
     let revision = declared_revision(tree, all);
+
     let items = |path: &str| -> Vec<String> {
         let items = views::items(&revision, &at(path), 0, 10).unwrap();
         items.into_iter().map(|item| item.name).collect()
     };
+
     assert_eq!(items("/jobs"), ["job-0000000001", "job-0000000002"]);
     assert_eq!(
         items("/ranked"),
         ["p-1-0000000002", "p5-0000000000", "p5-0000000001"]
     );
     assert_eq!(items("/bare"), ["z", "a"]);
+
     let ranked = views::queue(&revision, &at("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),
@@ -314,6 +329,7 @@ fn declared_queues_are_sorted_by_number_or_priority() {
         views::queue(&revision, &at("/bare")).unwrap().oldest,
         Some(Timestamp(9))
     );
+
     let queues = views::queue_paths(&revision, "/deep", QueueSort::Path);
     assert_eq!(
         queues,
@@ -328,11 +344,13 @@ fn unsafe_declaration_refuses_actions() {
         unique_names,
         ..declaration("n", "/l", DeclaredKind::Mutex, r"[a-z]+-(?<sequence>\d+)")
     };
+
     let lock = tree(&[
         ("/l", 0, ""),
         ("/l/a-0000000001", 1, "me"),
         ("/l/b-0000000002", 2, ""),
     ]);
+
     let try_release = |declaration: Declaration, name: &str| {
         let revision = declared_revision(lock.clone(), declarations([declaration]));
         try_plan(
@@ -340,6 +358,7 @@ fn unsafe_declaration_refuses_actions() {
             &Action::Release(target(&revision, &format!("/l/{name}"))),
         )
     };
+
     let delete = Step::Delete {
         path: at("/l/a-0000000001"),
         version: 0,
@@ -364,6 +383,7 @@ fn unsafe_declaration_refuses_actions() {
         try_release(numbered(false), "b-0000000002"),
         Err(RefusalCode::NotHolder)
     );
+
     let nameless = declaration("n", "/l", DeclaredKind::Mutex, ".*");
     let shown = declared_revision(lock.clone(), declarations([nameless.clone()]));
     let why = views::lock(&shown, &at("/l"), 1)
@@ -375,6 +395,7 @@ fn unsafe_declaration_refuses_actions() {
         try_release(nameless, "a-0000000001"),
         Err(RefusalCode::NotAllowed)
     );
+
     let group = declaration("n", "/l", DeclaredKind::Group, r".*-(?<sequence>\d+)");
     assert_eq!(
         try_release(group, "a-0000000001"),
@@ -387,6 +408,7 @@ fn unsafe_declaration_refuses_actions() {
         ("/l/p7-0000000002-x", 0, ""),
         ("/l/p7-3", 0, ""),
     ]);
+
     let try_requeue = |members: &str, name: &str| {
         let declared = declaration("q", "/l", DeclaredKind::PriorityQueue, members);
         let revision = declared_revision(queue.clone(), declarations([declared]));
@@ -395,6 +417,7 @@ fn unsafe_declaration_refuses_actions() {
             &Action::Requeue(target(&revision, &format!("/l/{name}")).into()),
         )
     };
+
     let members = r"p(?<priority>\d)-(?<sequence>\d+)(-x)?";
     let moved = try_requeue(members, "p7-0000000001").unwrap();
     assert_eq!(
@@ -409,6 +432,7 @@ fn unsafe_declaration_refuses_actions() {
         Err(RefusalCode::NotAllowed),
         "its number is not at the end"
     );
+
     assert_eq!(
         try_requeue(members, "p7-3"),
         Err(RefusalCode::NotAllowed),
@@ -422,11 +446,13 @@ fn likely_lock_is_released_once_declared() {
     let lock = views::lock_paths(&recorded, "", LockSort::Path).remove(0);
     let before = views::lock(&recorded, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
+
     let action = Action::Release(Target::from(&before.holders[0]));
     assert_eq!(
         plan(&recorded, "c", &action).unwrap_err().code,
         RefusalCode::NotAllowed
     );
+
     let ours = declaration(
         "ours",
         lock.as_str(),
@@ -440,6 +466,7 @@ fn likely_lock_is_released_once_declared() {
         (&after.holders, &after.waiters),
         (&before.holders, &before.waiters)
     );
+
     plan(&declared, "c", &action).unwrap();
     let again = declared.with_declarations(Arc::default(), declared.at);
     assert_eq!(
@@ -469,6 +496,7 @@ fn trial_shows_matches_without_changes() {
         (trial.paths, trial.recognised, trial.toml.as_str()),
         (1, 1, "as TOML")
     );
+
     let found = &trial.matches[0];
     assert_eq!(
         (&found.path, found.members, found.others, found.waiting),
@@ -482,6 +510,7 @@ fn trial_shows_matches_without_changes() {
         found.today.as_ref().unwrap().to_string(),
         "kazoo.Lock or kazoo.Election or kazoo.WriteLock"
     );
+
     let none = declaration("none", "/nowhere/*", DeclaredKind::Mutex, ".*");
     let trial = views::trial(&recorded, DeclaredRecipe::new(none).unwrap(), String::new()).unwrap();
     assert_eq!((trial.paths, trial.matches.len()), (0, 0));
@@ -503,6 +532,7 @@ fn trial_warns_of_other_systems() {
         )
         .unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
+
         let ids = &trial.matches[0];
         let ours = &trial.matches[1];
         assert_eq!(
@@ -527,6 +557,7 @@ fn trial_ignores_hidden_znodes() {
     ];
     let live = declared_revision(tree(&znodes), Arc::default());
     let group = DeclaredRecipe::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
+
     let rules = NameRules {
         hidden: "secret",
         ..NameRules::default()
@@ -534,6 +565,7 @@ fn trial_ignores_hidden_znodes() {
     let visible = Revision::restricted(&Arc::new(live), &rules, None);
     let trial = views::trial(&visible, group, String::new()).unwrap();
     assert_eq!((trial.paths, trial.recognised), (1, 1), "{trial:?}");
+
     let found = &trial.matches[0];
     assert_eq!(
         (found.path.as_str(), found.members, found.others),
@@ -562,6 +594,7 @@ fn built_in_recipes_include_recorded_ones() {
         let locks = all_locks(&revision)
             .into_iter()
             .map(|lock| (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence));
+
         let queues = all_queues(&revision).into_iter().map(|queue| {
             (
                 queue.recipe,
@@ -569,6 +602,7 @@ fn built_in_recipes_include_recorded_ones() {
                 queue.confidence,
             )
         });
+
         for (recipe, kind, confidence) in locks.chain(queues) {
             let is_known = known.iter().any(|known| {
                 known.recipe == recipe && known.kind == kind && known.confidence <= confidence

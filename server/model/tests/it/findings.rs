@@ -21,6 +21,7 @@ fn recorded_trees_have_no_false_findings() {
         ("kazoo-2.11-lock-nonephemeral", "persistent_contender"),
         ("kazoo-2.11-lock-self-deadlock", "self_wait"),
     ];
+
     for file in Fixture::files() {
         let revision = one_second_later(fixture(&file));
         let codes: Vec<String> = findings(&revision)
@@ -29,6 +30,7 @@ fn recorded_trees_have_no_false_findings() {
             .filter(|finding| finding.severity > Severity::Info && finding.code != "waiting_long")
             .map(|finding| finding.code)
             .collect();
+
         let expected: Vec<&str> = expected
             .iter()
             .filter(|(name, _)| *name == file)
@@ -73,17 +75,21 @@ fn long_held_lock_is_reported_by_thresholds() {
         None,
         "nobody waits"
     );
+
     add_past_contenders(&mut zk, "/m", 10);
     zk.kazoo("/m", &[1, 2]);
     let now = zk.revision();
+
     let severity = |seconds: i64| {
         let later = tick_after(&now, seconds);
         find(&later, "held_long").map(|finding| finding.severity)
     };
+
     assert_eq!(severity(50), None);
     assert_eq!(severity(65), Some(Severity::Info));
     assert_eq!(severity(305), Some(Severity::Warn));
     assert_eq!(severity(605), Some(Severity::Critical));
+
     let sentences =
         [100, 101].map(|seconds| expect_finding(&tick_after(&now, seconds), "held_long").sentence);
     assert_eq!(
@@ -102,6 +108,7 @@ fn long_wait_is_reported_except_in_elections() {
     for number in 0..2 {
         zk.ephemeral(&format!("/e/n_{number:010}"), 3 + number);
     }
+
     let now = zk.revision();
     assert_eq!(find(&tick_after(&now, 5), "waiting_long"), None);
     let later = tick_after(&now, 40);
@@ -111,6 +118,7 @@ fn long_wait_is_reported_except_in_elections() {
         (Severity::Warn, &FindingSubject::Lock(at("/l")))
     );
     assert!(finding.sentence.contains("0x0000000000000002"));
+
     assert_eq!(
         views::lock(&later, &at("/l"), 1).unwrap().findings,
         [finding]
@@ -126,6 +134,7 @@ fn leaked_kazoo_contender_is_reported() {
         Severity::Warn
     );
     assert_eq!(find(&zk.revision(), "leaked_contender"), None);
+
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
     zk.ephemeral(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
@@ -134,6 +143,7 @@ fn leaked_kazoo_contender_is_reported() {
         Severity::Critical
     );
     assert_eq!(find(&zk.revision(), "self_wait"), None);
+
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
     zk.ephemeral(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
@@ -142,6 +152,7 @@ fn leaked_kazoo_contender_is_reported() {
         expect_finding(&zk.revision(), "leaked_contender").severity,
         Severity::Warn
     );
+
     zk.delete(&format!("/wait/{}__lock__0000000002", hex(5)));
     zk.ephemeral(&format!("/wait/{}__lock__0000000003", hex(6)), 2);
     assert_eq!(findings(&zk.revision()), [], "two threads wait");
@@ -159,6 +170,7 @@ fn long_leadership_is_not_critical() {
             i64::from(number) + 1,
         );
     }
+
     assert_eq!(findings(&tick_after(&zk.revision(), 700)), []);
     for contend in [TestTree::kazoo, TestTree::curator] {
         let mut zk = TestTree::default();
@@ -171,12 +183,14 @@ fn long_leadership_is_not_critical() {
                 .collect::<Vec<_>>(),
             [Severity::Warn; 2]
         );
+
         assert!(found.iter().all(|finding| {
             finding
                 .sentence
                 .ends_with("This is normal for a leader election.")
         }));
     }
+
     // The name shows that it is a lock.
     for path in ["/app/locks/billing", "/app/billing-lock"] {
         let mut zk = TestTree::default();
@@ -186,6 +200,7 @@ fn long_leadership_is_not_critical() {
             found.iter().map(|finding| finding.severity).max(),
             Some(Severity::Critical)
         );
+
         assert!(
             found
                 .iter()
@@ -193,10 +208,12 @@ fn long_leadership_is_not_critical() {
             "{found:?}"
         );
     }
+
     // A lock changes hands often. Contenders that left long ago show nothing.
     let mut zk = TestTree::default();
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);
+
     let after = |seconds: i64| expect_finding(&tick_after(&zk.revision(), seconds), "held_long");
     assert_eq!(
         (after(700).severity, after(40_000).severity),
@@ -210,17 +227,20 @@ fn disconnected_holder_is_reported_with_its_end() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2]);
     let now = zk.revision();
+
     let finding_with = |connected| {
         let client = ClientInfo {
             connected,
             expires: Some(Timestamp(0)),
             ..ClientInfo::default()
         };
+
         find(
             &now.with_session_report(Arc::new(client_report(now.at, 1, client)), now.at),
             "holder_disconnected",
         )
     };
+
     assert_eq!((finding_with(None), finding_with(Some(true))), (None, None));
     let finding = finding_with(Some(false)).unwrap();
     assert_eq!(finding.severity, Severity::Info);
@@ -232,13 +252,16 @@ fn old_persistent_lease_is_possibly_abandoned() {
     let mut zk = TestTree::default();
     zk.create("/s", 0, b"2");
     zk.dir("/s-__lock__");
+
     for minion in ["m0", "m1"] {
         let lease = format!("/s/{}", hex(minion.as_bytes()[1].into()));
         zk.create(&lease, 0, minion.as_bytes());
         zk.advance(290);
     }
+
     let revision = zk.revision();
     assert_eq!(find(&revision, "possibly_abandoned"), None);
+
     // Only the time changes, and nobody waits.
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
     let finding = expect_finding(&later, "possibly_abandoned");
@@ -265,6 +288,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
             .collect::<Vec<_>>(),
         [Severity::Warn; 2]
     );
+
     let target = Target::from(&lease);
     let plan = plan(&zk.revision(), "c", &Action::Release(target)).unwrap();
     assert!(
@@ -294,12 +318,14 @@ fn left_over_directories_are_counted_in_one_finding() {
         let name = zk.nth_child(&format!("/locks/{lock:03}"), 0);
         zk.delete(&name);
     }
+
     zk.kazoo("/locks/100", &[1, 2]);
     assert_eq!(
         find(&zk.revision(), "left_over_directories"),
         None,
         "they are too new"
     );
+
     zk.advance(2 * 86_400);
     let now = zk.revision();
     let finding = expect_finding(&now, "left_over_directories");
@@ -308,9 +334,11 @@ fn left_over_directories_are_counted_in_one_finding() {
         (Severity::Info, &FindingSubject::Directory(at("/locks")))
     );
     assert_contains(&finding.sentence, "55 empty directories");
+
     for lock in 0..60 {
         zk.dir(&format!("/plain/{lock:03}"));
     }
+
     zk.advance(2 * 86_400);
     assert!(
         find(&zk.revision(), "left_over_directories").is_some(),
@@ -328,6 +356,7 @@ fn stalled_queue_has_no_consumer() {
     (0..3).for_each(|number| put(&mut zk, number));
     let now = after_seconds(zk.revision(), 290);
     assert_eq!(find(&now, "no_consumer"), None);
+
     let now = after_seconds(now, 15);
     let finding = expect_finding(&now, "no_consumer");
     assert!(finding.sentence.contains("queue-0000000000"));
@@ -357,9 +386,11 @@ fn first_item_that_stays_is_stuck() {
         None,
         "the other items stay too"
     );
+
     now = after_seconds(zk.revision(), 200);
     zk.delete("/q/queue-0000000001");
     now = with_tree(&now, zk.tree.clone());
+
     let now = after_seconds(now, 110);
     assert!(
         expect_finding(&now, "stuck_head")
@@ -373,10 +404,12 @@ fn taken_first_item_is_not_stuck() {
     let mut zk = TestTree::default();
     (0..3).for_each(|number| zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b"x"));
     zk.ephemeral("/q/taken/entry-100-0000000000", 7);
+
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/q/entries/entry-100-0000000001");
     let now = after_seconds(with_tree(&now, zk.tree.clone()), 310);
     assert_eq!(find(&now, "stuck_head"), None);
+
     zk.delete("/q/taken/entry-100-0000000000");
     let now = with_tree(&now, zk.tree.clone());
     assert!(
@@ -399,6 +432,7 @@ fn stalled_clickhouse_queue_has_advice() {
         [],
         "the query is finished"
     );
+
     let mut zk = TestTree::default();
     for number in 0..3 {
         zk.create(
@@ -407,6 +441,7 @@ fn stalled_clickhouse_queue_has_advice() {
             b"format version: 4\nmerge",
         );
     }
+
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/t/replicas/r/queue/queue-0000000001");
     let now = after_seconds(with_tree(&now, zk.tree.clone()), 350);
@@ -426,9 +461,11 @@ fn orphaned_mark_is_reported_when_it_stays() {
     let mut zk = TestTree::default();
     (0..2).for_each(|number| put(&mut zk, number));
     zk.ephemeral("/q-locks/queue-0000000000", 7);
+
     let now = zk.revision();
     let queue = views::queue(&now, &at("/q")).unwrap();
     assert_eq!((queue.in_flight, queue.consumers), (Some(1), Some(1)));
+
     // Curator's consumer deletes the item, and then its claim.
     zk.delete("/q/queue-0000000000");
     let deleted = with_tree(&now, zk.tree.clone());
@@ -440,11 +477,13 @@ fn orphaned_mark_is_reported_when_it_stays() {
         ),
         (None, None)
     );
+
     let later = after_seconds(zk.revision(), 5);
     assert_eq!(
         expect_finding(&later, "taken_orphan").members,
         [at("/q-locks/queue-0000000000")]
     );
+
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let claimed_again = with_tree(&later, zk.tree.clone());
@@ -453,6 +492,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
         None,
         "it is a new claim"
     );
+
     // An empty directory with such a name may be an unrelated mutex.
     zk.delete("/q-locks/queue-0000000000");
     let queue = views::queue(&zk.revision(), &at("/q")).unwrap();
@@ -480,6 +520,7 @@ fn item_of_disconnected_consumer_is_reported() {
     let mut zk = TestTree::default();
     zk.create("/q/entries/entry-100-0000000000", 0, b"job");
     zk.ephemeral("/q/taken/entry-100-0000000000", 7);
+
     let now = zk.revision();
     let finding_with = |connected, last: &str, seconds: i64| {
         let client = ClientInfo {
@@ -490,6 +531,7 @@ fn item_of_disconnected_consumer_is_reported() {
         let time = Timestamp(now.at.0 + seconds * 1_000);
         findings(&now.with_session_report(Arc::new(client_report(time, 7, client)), time)).pop()
     };
+
     assert_eq!(finding_with(Some(true), "PING", 10), None);
     assert!(
         finding_with(Some(true), "PING", 400)
@@ -497,12 +539,14 @@ fn item_of_disconnected_consumer_is_reported() {
             .sentence
             .contains("nothing but pings")
     );
+
     let disconnected = [10, 400].map(|seconds| finding_with(Some(false), "PING", seconds).unwrap());
     assert!(
         disconnected
             .iter()
             .all(|finding| finding.sentence.contains("no connection"))
     );
+
     assert_eq!(
         disconnected.map(|finding| finding.code),
         ["taken_idle", "taken_long"]
@@ -514,6 +558,7 @@ fn growing_item_name_is_reported() {
     let mut zk = TestTree::default();
     put(&mut zk, 0);
     assert_eq!(findings(&zk.revision()), []);
+
     zk.create("/q/queue-00000000010000000002", 0, &framed(b"job"));
     let finding = expect_finding(&zk.revision(), "growing_name");
     assert!(finding.sentence.contains("CURATOR-56"));
@@ -522,6 +567,7 @@ fn growing_item_name_is_reported() {
         None,
         "it is reported once"
     );
+
     zk.delete("/q/queue-0000000000");
     assert_eq!(
         expect_finding(&zk.revision(), "growing_name"),
@@ -540,11 +586,13 @@ fn semaphore_with_stalled_lease_is_wedged() {
         None,
         "it may still be granted"
     );
+
     let now = after_seconds(now, 10);
     assert_eq!(
         expect_finding(&now, "wedged_semaphore").severity,
         Severity::Critical
     );
+
     for file in [
         "curator-5.7-semaphore",
         "curator-5.7-semaphore-mutex",
@@ -565,12 +613,15 @@ fn working_semaphore_is_not_wedged() {
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(2)), 2);
     zk.ephemeral(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)), 3);
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000002", guid(4)), 3);
+
     let now = after_seconds(zk.revision(), 200);
     assert_eq!(find(&now, "wedged_semaphore"), None);
+
     // A lease is returned, and the waiter gets it.
     zk.delete(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)));
     let returned = with_tree(&now, zk.tree.clone());
     zk.delete(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)));
+
     let granted = with_tree(&returned, zk.tree.clone());
     assert!(
         granted
@@ -584,11 +635,13 @@ fn counts_include_findings_of_all_codes() {
     let mut zk = TestTree::default();
     zk.kazoo("/a", &[1, 1]);
     zk.kazoo("/b", &[2, 2]);
+
     let list = views::findings(&zk.revision(), Some("none"), 9);
     assert_eq!(
         (list.total, list.rows.len(), list.counts[0].count),
         (0, 0, 2)
     );
+
     let overview = views::overview(&zk.revision());
     assert_eq!(
         (overview.findings.len(), overview.finding_counts),
@@ -601,16 +654,19 @@ fn sequence_end_is_reported_for_lock_or_queue() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1]);
     zk.dir("/plain");
+
     for path in ["/l", "/plain"] {
         let mut record = zk.tree.get(&at(path)).unwrap().record().clone();
         record.stat.cversion = 2_100_000_000;
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);
     }
+
     let subjects: Vec<FindingSubject> = findings(&zk.revision())
         .into_iter()
         .map(|finding| finding.about)
         .collect();
+
     assert_eq!(
         subjects,
         [
@@ -627,6 +683,7 @@ fn growing_queue_is_reported_with_time_until_full() {
         zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job")
     };
     (0..33_000).for_each(|number| put(&mut zk, number));
+
     let mut now = zk.revision();
     now = after_seconds(now, 2);
     assert!(
@@ -635,6 +692,7 @@ fn growing_queue_is_reported_with_time_until_full() {
             .contains("At the current rate"),
         "the queue does not grow"
     );
+
     for second in 0..3 {
         (0..20).for_each(|more| put(&mut zk, 33_000 + second * 20 + more));
         let time = Timestamp(now.at.0 + 1_000);
@@ -643,11 +701,13 @@ fn growing_queue_is_reported_with_time_until_full() {
             .tick(time)
             .unwrap();
     }
+
     let finding = expect_finding(&now, "list_size");
     assert_eq!(
         (finding.severity, finding.about),
         (Severity::Warn, FindingSubject::Queue(at("/q")))
     );
+
     assert!(
         finding
             .sentence

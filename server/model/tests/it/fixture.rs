@@ -50,6 +50,7 @@ impl Fixture {
         for node in recording["nodes"].as_array().unwrap() {
             tree.put_with_ancestors(&at(node["path"].as_str().unwrap()), record(node));
         }
+
         let revision = live_revision(tree, Timestamp(recording["captured_ms"].as_i64().unwrap()));
         Self {
             revision,
@@ -95,10 +96,12 @@ fn record(node: &Value) -> Record {
             .unwrap(),
         _ => Vec::new(),
     };
+
     let hex = |key: &str| {
         let text = node[key].as_str().unwrap().trim_start_matches("0x");
         u64::from_str_radix(text, 16).unwrap().cast_signed()
     };
+
     let number = |key: &str| i32::try_from(node[key].as_i64().unwrap()).unwrap();
     let time = |key: &str| Timestamp(node[key].as_i64().unwrap());
     let stat = Stat {
@@ -114,6 +117,7 @@ fn record(node: &Value) -> Record {
         num_children: number("numChildren"),
         pzxid: Zxid(hex("pzxid")),
     };
+
     Record {
         stat,
         data: Arc::from(data),

@@ -30,10 +30,12 @@ fn contenders_of_several_libraries_share_one_queue() {
          /l/mine-lock-0000000002 @4
          /l/_c_{b}-lock-0000000003 @3",
     );
+
     let members = "_c_{A}-lock-0000000000 | _c_{a}-lock-0000000001>_c_{A}-lock-0000000000 \
                   mine-lock-0000000002>_c_{a}-lock-0000000001 _c_{b}-lock-0000000003>mine-lock-0000000002";
     let names = "curator.InterProcessMutex or go-zookeeper.Lock or zookeeper-client.Lock";
     mixed.check_lock("/l", names, Confidence::Likely, members);
+
     let two = LayoutTree::parse("/l/_c_{A}-lock-0000000001 @1\n/l/lock-0000000000 @2");
     two.check_lock(
         "/l",
@@ -58,6 +60,7 @@ fn curator_lock_with_foreign_first_child_is_refused() {
             "/l/{first}\n/l/_c_{{a}}-lock-0000000001 @2\n/l/_c_{{b}}-lock-0000000002 @3"
         ));
         assert_eq!(foreign(&tree).severity, severity, "{first}");
+
         let planned = release(&tree);
         assert_eq!(planned.is_ok(), severity == Severity::Info, "{first}");
         if let Err(Refusal { detail, .. }) = planned {
@@ -76,10 +79,12 @@ fn lock_with_foreign_first_contender_is_refused() {
             "/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"
         ))
     };
+
     assert!(release(&kazoo(2)).is_ok());
     assert!(release(&kazoo(0)).is_err());
     let go =
         LayoutTree::parse("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
+
     assert!(
         release(&go).unwrap_err().detail.contains("`note`"),
         "go-zookeeper cannot acquire beside it"

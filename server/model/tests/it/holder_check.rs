@@ -95,11 +95,13 @@ fn one_report_does_not_refuse_release() {
         outcome(&with_reports(&now, "/l", [reversed, in_order]), &first),
         Ok(vec![])
     );
+
     let pending = with_reports(&now, "/l", [in_order, reversed]);
     assert_eq!(
         outcome(&pending, &first),
         Ok(vec!["holder_unchecked".to_owned()])
     );
+
     let release = release(&pending, &first).unwrap().action;
     assert_eq!(
         unchecked_locks(&pending, &release, Timestamp(0)),
@@ -115,6 +117,7 @@ fn plan_warns_if_watches_are_not_reported() {
         outcome(&now, &first),
         Ok(vec!["holder_unchecked".to_owned()])
     );
+
     let release = release(&now, &first).unwrap().action;
     assert_eq!(
         unchecked_locks(&now, &release, Timestamp(0)),
@@ -129,6 +132,7 @@ fn only_contended_locks_need_watches() {
     zk.kazoo("/l", &[1, 2]);
     zk.kazoo("/other", &[1, 3]);
     zk.kazoo("/alone", &[1]);
+
     let now = zk.revision();
     let release_of = |lock: &str| Action::Release(target(&now, &zk.nth_child(lock, 0)));
     let unchecked = |now: &Revision, action: &Action, oldest: Timestamp| -> Vec<ZnodePath> {
@@ -136,6 +140,7 @@ fn only_contended_locks_need_watches() {
     };
     assert_eq!(unchecked(&now, &release_of("/l"), now.at), [at("/l")]);
     assert_eq!(unchecked(&now, &release_of("/alone"), now.at), []);
+
     let evict = Action::Evict(SessionTarget {
         session: SessionId(1),
     });
@@ -149,6 +154,7 @@ fn only_contended_locks_need_watches() {
         [at("/l")],
         "the report is too old"
     );
+
     // The second contender was created during the report, so it may not have set its watch yet.
     let early = with_report(&now, watches(&now, "/l", -5, &[]));
     assert_eq!(

@@ -34,6 +34,7 @@ fn large_regular_expressions_are_refused() {
         is_refused(|recipe| recipe.readers = Some("a".repeat(64 * 1024))),
         "64 KiB"
     );
+
     // Short texts that are large when compiled.
     for large in [
         r"((\w{50}){50}){50}(?<sequence>\d+)",
@@ -45,6 +46,7 @@ fn large_regular_expressions_are_refused() {
             "{large}"
         );
     }
+
     // Engines with linear time do not support these.
     for unsupported in [
         r"(a)\1(?<sequence>\d+)",
@@ -57,6 +59,7 @@ fn large_regular_expressions_are_refused() {
             "{unsupported}"
         );
     }
+
     assert!(
         is_refused(|recipe| recipe.path = format!("/{}", "**/".repeat(30_000))),
         "a path with many stars"
@@ -124,6 +127,7 @@ fn hostile_data_is_decoded_safely() {
         java,
         pickle,
     ];
+
     for identity in [
         IdentityDecoder::Json("/owner".to_owned()),
         IdentityDecoder::Utf8,
@@ -132,6 +136,7 @@ fn hostile_data_is_decoded_safely() {
     ] {
         let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
         declared.identity = identity;
+
         for data in &payloads {
             let start = Instant::now();
             let content = view(tree_with_member("n-1", data), &declared);
@@ -141,6 +146,7 @@ fn hostile_data_is_decoded_safely() {
                 "{:?}",
                 start.elapsed()
             );
+
             assert!(
                 json.len() < 64 * 1024 + 4 * data.len().min(16 * 1024),
                 "{} of {}",
@@ -164,6 +170,7 @@ fn large_declared_lock_is_shown_quickly() {
             data_length: 4_000,
             ..Stat::default()
         };
+
         let path = at(&format!("/d/n-{}", number + 2));
         tree.put(
             &path,
@@ -174,6 +181,7 @@ fn large_declared_lock_is_shown_quickly() {
             },
         );
     }
+
     let start = Instant::now();
     view(tree, &declared);
     assert!(

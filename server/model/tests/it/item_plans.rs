@@ -100,11 +100,13 @@ fn taken_item_is_refused() {
             );
         }
     }
+
     let revision = fixture("curator-5.7-queue-lockpath");
     assert_eq!(
         requeue(&revision, "/r/curator-5.7/queue-locked", 0, |_| ()),
         Err(RefusalCode::Taken)
     );
+
     let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1, |_| ())
         .unwrap()
         .steps;
@@ -121,6 +123,7 @@ fn requeue_of_holder_and_release_of_item_are_refused() {
         try_plan(&locks, &Action::Requeue(holder.into())),
         Err(RefusalCode::NotItem)
     );
+
     let queues = fixture("curator-5.7-queue");
     let action = requeue(&queues, "/r/curator-5.7/queue", 0, |_| ())
         .unwrap()
@@ -133,16 +136,19 @@ fn requeue_of_holder_and_release_of_item_are_refused() {
 fn requeue_to_head_lowers_number_or_priority() {
     let kazoo = fixture("kazoo-2.11-queue");
     let queue = "/r/kazoo-2.11/queue";
+
     // The first item has another priority, so the item gets a lower one.
     let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else {
         panic!("expected a move")
     };
+
     assert_eq!(prefix.name(), "entry-049-");
     assert_eq!(
         head(&kazoo, queue, 0),
         Err(RefusalCode::NotAllowed),
         "it is the first item"
     );
+
     // Within one priority, the item gets the number before the first one.
     let more = with_znode(
         &kazoo,
@@ -153,17 +159,20 @@ fn requeue_to_head_lowers_number_or_priority() {
     let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else {
         panic!("expected a new name")
     };
+
     assert_eq!(path.name(), "entry-050-0000000000");
 
     let curator = fixture("curator-5.7-priority-queue");
     let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else {
         panic!()
     };
+
     assert_eq!(prefix.name(), "queue-0FFFFFFFC");
     let delay = fixture("curator-5.7-delay-queue");
     let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else {
         panic!()
     };
+
     assert_eq!(prefix.name(), "queue-|1A20A70803D|");
     // No number is lower than 0.
     for (file, queue) in [
@@ -202,11 +211,13 @@ fn requeue_to_head_uses_number_before_first_item() {
         let first = item(&recorded, queue, 0).path;
         let mut tree = recorded.tree.clone();
         assert!(tree.remove(&first));
+
         let moved = with_tree(&recorded, tree);
         let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
         let Some(Step::Rename { path, .. }) = plan.steps.last() else {
             panic!("{file}: {:?}", plan.steps)
         };
+
         assert_eq!(path.name(), name, "{file}");
         assert!(codes(&plan.guards).contains(&"name_is_free"), "{file}");
         assert_eq!(codes(&plan.effects)[0], "goes_to_head");
@@ -224,6 +235,7 @@ fn requeue_to_head_checks_claim_of_new_name() {
     });
     let tried: Vec<&str> = tried.collect();
     let taken = "/r/kazoo-2.11/lqueue/taken";
+
     assert_eq!(
         tried,
         [
@@ -242,6 +254,7 @@ fn priority_and_time_are_written_like_the_recipe() {
         })
         .map(|plan| prefix(&plan).to_owned())
     };
+
     assert_eq!(
         priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(),
         Ok("entry-007-")
@@ -254,6 +267,7 @@ fn priority_and_time_are_written_like_the_recipe() {
         priority(&kazoo, "/r/kazoo-2.11/queue", -1),
         Err(RefusalCode::BadRequest)
     );
+
     let curator = fixture("curator-5.7-priority-queue");
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
@@ -266,6 +280,7 @@ fn priority_and_time_are_written_like_the_recipe() {
             Ok(name)
         );
     }
+
     let simple = fixture("curator-5.7-simple-queue");
     assert_eq!(
         priority(&simple, "/r/curator-5.7/simple-queue", 1),
@@ -279,18 +294,22 @@ fn priority_and_time_are_written_like_the_recipe() {
         })
         .map(|plan| prefix(&plan).to_owned())
     };
+
     assert_eq!(due(1_795_471_474_750).as_deref(), Ok("queue-|1A20A70803E|"));
     assert_eq!(due(0), Err(RefusalCode::BadRequest));
+
     let early = |revision: &Revision, queue: &str| {
         requeue(revision, queue, 0, |requeue| {
             requeue.not_before = Some(Due::Now)
         })
         .unwrap_err()
     };
+
     assert_eq!(
         early(&kazoo, "/r/kazoo-2.11/queue"),
         RefusalCode::NotAllowed
     );
+
     let both = requeue(&kazoo, "/r/kazoo-2.11/queue", 2, |requeue| {
         requeue.to = QueueEnd::Head;
         requeue.priority = Some(1);
@@ -337,6 +356,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             Err(RefusalCode::NotTaken),
             "{file}"
         );
+
         let with_connection = |connected| {
             let report = client_report(
                 recorded.at,
@@ -348,11 +368,13 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             );
             recorded.with_session_report(report.into(), recorded.at)
         };
+
         assert_eq!(
             return_item(&with_connection(true), Same, false),
             Err(RefusalCode::OwnerAlive),
             "{file}: the consumer is connected"
         );
+
         let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
         assert_eq!(
@@ -387,11 +409,13 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         else {
             panic!("{file}: {:?}", forced.steps)
         };
+
         assert_eq!(*from, item);
         assert!(
             codes(&forced.warnings).contains(&"worked_on_twice"),
             "{file}"
         );
+
         // An old report does not count.
         let stale = with_connection(false);
         let later = stale.next(
@@ -399,12 +423,14 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             stale.info.clone(),
             Timestamp(stale.at.0 + 60_000),
         );
+
         assert_eq!(
             return_item(&later, Same, false),
             Err(RefusalCode::OwnerAlive),
             "{file}"
         );
     }
+
     let flat = fixture("curator-5.7-queue");
     assert_eq!(
         give_back(&flat, "/r/curator-5.7/queue", 0, Same, true),
@@ -423,6 +449,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
             id: None,
         };
         change(&mut put);
+
         try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
             let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
                 panic!("{:?}", plan.steps)
@@ -430,6 +457,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
             (prefix.as_str().to_owned(), data.0.clone())
         })
     };
+
     let check = |file: &str, queue: &str, change: fn(&mut Put), prefix: &str, data: &[u8]| {
         assert_eq!(
             put(file, queue, change),
@@ -437,6 +465,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
             "{file}"
         );
     };
+
     let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02";
     check(
         "kazoo-2.11-queue",
@@ -452,6 +481,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "queue-",
         framed,
     );
+
     check(
         "curator-5.7-simple-queue",
         "/r/curator-5.7/simple-queue",
@@ -459,6 +489,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "qn-",
         b"hi",
     );
+
     let priority = |put: &mut Put| put.priority = Some(5);
     check(
         "kazoo-2.11-locking-queue",
@@ -467,6 +498,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "entries/entry-005-",
         b"hi",
     );
+
     let id = |put: &mut Put| put.id = Some("a/b|c".into());
     check(
         "curator-5.7-id-queue",
@@ -475,6 +507,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "queue-|a_b_c|",
         framed,
     );
+
     let negative = |put: &mut Put| put.priority = Some(-3);
     check(
         "curator-5.7-priority-queue",
@@ -483,6 +516,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "queue-0FFFFFFFD",
         framed,
     );
+
     let time = |put: &mut Put| put.not_before = Some(Due::At(Timestamp(1_795_471_474_750)));
     check(
         "curator-5.7-delay-queue",
@@ -495,6 +529,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()),
         Err(RefusalCode::BadRequest)
     );
+
     let large = put("curator-5.7-queue", "/r/curator-5.7/queue", |put| {
         put.data.0 = vec![0; Put::MAX_DATA + 1]
     });
@@ -503,6 +538,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         put("curator-5.7-queue", "/r/nowhere", |_| ()),
         Err(RefusalCode::NoQueue)
     );
+
     // Recorded items show that the frame is Curator's own.
     let recorded = fixture("curator-5.7-queue");
     let znode = recorded
@@ -518,12 +554,14 @@ fn batch_combines_single_plans() {
     let queue = "/r/kazoo-2.11/queue";
     let items = views::items(&recorded, &at(queue), 0, 9).unwrap();
     let batch = |actions: Vec<Action>| try_plan(&recorded, &Action::Batch(Batch { actions }));
+
     let letter = |item: &Item| {
         Action::DeadLetter(DeadLetter {
             target: Target::from(item),
             to: None,
         })
     };
+
     let plan = batch(items.iter().map(letter).collect()).unwrap();
     assert_eq!(plan.identities.len(), 3);
     let directories = plan
@@ -551,15 +589,18 @@ fn batch_combines_single_plans() {
         Err(RefusalCode::BadRequest),
         "two types"
     );
+
     let first = Action::Requeue(Requeue {
         to: QueueEnd::Head,
         ..Target::from(&items[2]).into()
     });
     assert_eq!(batch(vec![first]), Err(RefusalCode::BadRequest));
+
     let nested = Action::Batch(Batch {
         actions: vec![tail(&items[0])],
     });
     assert_eq!(batch(vec![nested]), Err(RefusalCode::BadRequest));
+
     let mut recreated = items[1].clone();
     recreated.czxid = Zxid(1);
     assert_eq!(
@@ -601,6 +642,7 @@ fn likely_and_system_queues_refuse_actions() {
             action.name()
         );
     }
+
     assert_eq!(target.path.parent(), ZnodePath::parse(queue).ok());
     // The server refuses this unless a rule of the policy allows it.
     let deletion = try_plan(&recorded, &Action::DeleteTree(target)).unwrap();

@@ -37,11 +37,13 @@ impl LayoutTree {
             let (path, session) = line.split_once(" @").unwrap_or((line, "0"));
             let path = at(path.trim());
             let czxid = 10 + i64::try_from(number).unwrap();
+
             tree.put_with_ancestors(
                 &path,
                 record(czxid, session.trim().parse().unwrap(), data.as_bytes()),
             );
         }
+
         Self(live_revision(tree, Timestamp(1_000)))
     }
 
@@ -71,12 +73,14 @@ impl LayoutTree {
                 .count(),
             0
         );
+
         if let Some(holder) = lock.holders.first() {
             let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
             let is_allowed = lock.hands_off.is_none()
                 && confidence == Confidence::Certain
                 && holder.state == MemberState::Holding;
             assert_eq!(planned.is_ok(), is_allowed);
+
             if let Err(Refusal { code, detail }) = planned {
                 assert_eq!(code, RefusalCode::NotAllowed);
                 assert!(
@@ -87,6 +91,7 @@ impl LayoutTree {
                 );
             }
         }
+
         lock
     }
 
@@ -114,6 +119,7 @@ impl LayoutTree {
         );
         assert!(views::queue_detection_reason(&self.0, &path_found).ends_with('.'));
         assert_eq!(queue.findings, []);
+
         let items = views::items(&self.0, &path_found, 0, usize::MAX).unwrap();
         assert_eq!(items.len(), depth);
         let requeue = Action::Requeue(Target::from(&items[0]).into());
@@ -132,6 +138,7 @@ fn describe_members(lock: &Lock) -> String {
             name.replace(guid, short)
         })
     };
+
     let holders = lock.holders.iter().map(|holder| short(&holder.name));
     let waiters = lock.waiters.iter().map(|waiter| {
         let watched = waiter
@@ -141,6 +148,7 @@ fn describe_members(lock: &Lock) -> String {
             .unwrap_or_default();
         format!("{}>{watched}", short(&waiter.name))
     });
+
     let holders = holders.collect::<Vec<_>>();
     let waiters = waiters.collect::<Vec<_>>();
     format!("{} | {}", holders.join(" "), waiters.join(" "))

@@ -24,6 +24,7 @@ fn ended_kazoo_lease_has_no_holder() {
             "lease_holder |",
         )
     };
+
     let ended = lease("1970-01-01T00:00:01");
     assert_eq!(
         (ended.kind, ended.findings[0].code.as_str()),
@@ -34,6 +35,7 @@ fn ended_kazoo_lease_has_no_holder() {
         (0, MemberState::Present, None)
     );
     assert_eq!(ended.holders[0].identity.as_deref(), Some("h"));
+
     let runs = lease("1970-01-01T00:00:02");
     assert_eq!(
         (runs.findings[0].code.as_str(), runs.held_by),
@@ -49,6 +51,7 @@ fn flink_job_is_not_a_double_barrier() {
     assert_nothing_found(
         &LayoutTree::parse("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").0,
     );
+
     LayoutTree::parse("/d/{a} @1\n/d/ready").check_lock(
         "/d",
         "curator.DistributedDoubleBarrier",
@@ -70,11 +73,13 @@ fn flink_locks_are_not_a_barrier() {
         );
         zk
     };
+
     assert_nothing_found(&flink(&[0xac, 0xed, 0, 5]).revision());
     // The directory is examined again when the data of its parent changes.
     let mut zk = flink(b"");
     let before = zk.revision();
     assert_eq!(all_locks(&before).len(), 1);
+
     let path = at("/flink/c/jobgraphs/j");
     let mut record = zk.tree.get(&path).unwrap().record().clone();
     record.data = std::sync::Arc::from(&[0xac, 0xed, 0, 5][..]);
@@ -90,12 +95,15 @@ fn directory_named_like_semaphore_part_is_a_lock() {
     );
     let members = "_c_{a}-lock-0000000000 | _c_{b}-lock-0000000001>_c_{a}-lock-0000000000";
     mutex.check_lock(path, CURATOR_MUTEX, Certain, members);
+
     let written = LayoutTree::parse("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
     written.check_lock(path, CLIENT_LOCK, Likely, "lock-0000000000 |");
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
+
     // The first waiter creates its lease at once. Without a lease it may be a mutex.
     let first = LayoutTree::parse("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
     first.check_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
+
     // A foreign child does not make it a mutex, because its inner lock must not be touched.
     let with_foreign_child = LayoutTree::parse(
         "/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases/_c_{b}-lease-0000000000 @2\n/s/leases/note",
@@ -107,6 +115,7 @@ fn directory_named_like_semaphore_part_is_a_lock() {
         "_c_{b}-lease-0000000000 | _c_{a}-lock-0000000000>leases",
     );
     assert_eq!(lock.capacity, None, "no lease is pending");
+
     LayoutTree::parse("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").check_lock(
         "/q/taken",
         CURATOR_MUTEX,
@@ -134,6 +143,7 @@ fn inner_lock_is_never_a_mutex() {
             "{directory}"
         );
         assert_eq!(lock.confidence, confidence, "{directory}");
+
         assert_eq!(
             (lock.blocked, lock.waiters[0].session.unwrap().0),
             (1, 1),
@@ -169,6 +179,7 @@ fn aiozk_shared_lock() {
          /l/read-{B}-0000000002 @3",
     );
     let members = "read-{A}-0000000000 | write-{B}-0000000001>read-{A}-0000000000 read-{B}-0000000002>write-{B}-0000000001";
+
     assert_eq!(
         lock.check_lock("/l", "aiozk.SharedLock", Certain, members)
             .kind,
@@ -182,6 +193,7 @@ fn aiozk_election_lease_and_party() {
         LayoutTree::parse("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
     let members = "candidate-{A}-0000000000 | candidate-{B}-0000000001>candidate-{A}-0000000000";
     election.check_lock("/e", "aiozk.LeaderElection", Certain, members);
+
     let lease =
         LayoutTree::parse("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
     let lease = lease.check_lock(
@@ -194,6 +206,7 @@ fn aiozk_election_lease_and_party() {
         (lease.kind, lease.holders[0].identity.as_deref()),
         (LockKind::Lease, None)
     );
+
     let party = LayoutTree::parse("/p/me-{A}-0000000000 @1");
     assert_eq!(
         party
@@ -212,6 +225,7 @@ fn aiozk_double_barrier_waits_for_sentinel() {
         Likely,
         "| worker-{A}-0000000000>sentinel",
     );
+
     let full = LayoutTree::parse("/d/worker-{A}-0000000000 @1\n/d/sentinel");
     full.check_lock(
         "/d",
@@ -239,12 +253,14 @@ fn ruby_locks() {
         Likely,
         "ex0000000000 | ex0000000001>ex0000000000",
     );
+
     let shared = LayoutTree::parse(
         "/_zklocking/a__b/sh0000000000 @1
          /_zklocking/a__b/sh0000000001 @2
          /_zklocking/a__b/ex0000000002 @3
          /_zklocking/a__b/sh0000000003 @4",
     );
+
     let members = "sh0000000000 sh0000000001 | ex0000000002>sh0000000001 sh0000000003>ex0000000002";
     shared.check_lock(
         path,
@@ -275,6 +291,7 @@ fn ruby_election_and_queue() {
     );
     let members = "ballot0000000000 | ballot0000000001>ballot0000000000";
     election.check_lock("/_zkelection/e", "zk-ruby.Election", Likely, members);
+
     let queue =
         LayoutTree::parse("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
     queue.check_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
@@ -286,13 +303,16 @@ fn php_lock_and_symfony_lock() {
     let php = LayoutTree::parse("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
     let members = "lock-0000000000 | lock-0000000001>lock-0000000000";
     php.check_lock("/l", CLIENT_LOCK, Likely, members);
+
     let symfony = LayoutTree::parse("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
     let lock = symfony.check_lock("/invoice", "symfony.ZookeeperStore", Likely, "invoice |");
     assert_eq!(lock.holders[0].identity, None, "the token is not a name");
+
     let two = LayoutTree::parse(
         "/s/a @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=
          /s/b @2 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
     );
+
     assert_eq!(
         all_locks(&two.0)
             .iter()
@@ -317,6 +337,7 @@ fn solr_election_with_equal_numbers() {
          /overseer_elect/election/2-10.0.0.2:8983_solr-n_0000000001 @2
          /overseer_elect/leader @1",
     );
+
     let first = "1-10.0.0.1:8983_solr-n_0000000000";
     let second = "2-10.0.0.2:8983_solr-n_0000000001";
     let third = "3-10.0.0.3:8983_solr-n_0000000001";
@@ -332,6 +353,7 @@ fn solr_election_with_equal_numbers() {
         Some("10.0.0.1:8983_solr")
     );
     assert!(lock.hands_off.is_some());
+
     let shard = LayoutTree::parse(
         "/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1",
     );
@@ -342,6 +364,7 @@ fn solr_election_with_equal_numbers() {
         Certain,
         "1-n1:8983_solr-core_node3-n_0000000000 |",
     );
+
     assert_eq!(
         lock.holders[0].identity.as_deref(),
         Some("n1:8983_solr-core_node3")
@@ -353,10 +376,12 @@ fn solr_queues() {
     let state =
         LayoutTree::parse("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
     state.check_queue("/overseer/queue", "solr.OverseerQueue", Certain, 2);
+
     let tasks = LayoutTree::parse(
         "/overseer/collection-queue-work/qnr-0000000000 @1
          /overseer/collection-queue-work/qn-0000000000 = {}",
     );
+
     tasks.check_queue(
         "/overseer/collection-queue-work",
         "solr.OverseerTaskQueue",
@@ -405,6 +430,7 @@ fn hbase_table_lock_master_and_servers() {
         Certain,
         members,
     );
+
     let master = LayoutTree::parse("/hbase/master @1\n/hbase/hbaseid = x");
     master.check_lock(
         "/hbase/master",
@@ -412,6 +438,7 @@ fn hbase_table_lock_master_and_servers() {
         Certain,
         "master |",
     );
+
     let servers = LayoutTree::parse("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
     servers.check_lock(
         "/hbase/rs",
@@ -440,6 +467,7 @@ fn kafka_controller_and_brokers() {
         views::sessions(&controller.0, "", 10).rows[0].holds,
         [lock.path]
     );
+
     let brokers = LayoutTree::parse(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
     let lock = brokers.check_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
     assert_eq!(
@@ -455,6 +483,7 @@ fn mesos_master() {
            /mesos/json.info_0000000001 @1 = {"hostname":"m1","pid":"master@10.0.0.1:5050"}
            /mesos/log_replicas/0000000000 @1"#,
     );
+
     // The replicas of its log are members, not contenders.
     let locks = all_locks(&tree.0);
     assert_eq!(locks.len(), 1);
@@ -475,6 +504,7 @@ fn ambiguous_names_are_likely() {
             .hands_off,
         None
     );
+
     let master = LayoutTree::parse("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
     let lock = master.check_lock(
         "/app/cache",
@@ -483,6 +513,7 @@ fn ambiguous_names_are_likely() {
         "info_0000000000 |",
     );
     assert!(lock.hands_off.is_some());
+
     let candidates = LayoutTree::parse("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
     candidates.check_lock(
@@ -525,12 +556,14 @@ fn systems_with_curator_name_both() {
             format!("{path}/_c_{{a}}-latch-0000000000 @1 = host-1:6627\n/storm/supervisors\n");
         let tree = LayoutTree::parse(&tree);
         let lock = tree.check_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
+
         assert_eq!(
             (lock.kind, lock.hands_off.is_some()),
             (LockKind::Election, true),
             "{path}"
         );
     }
+
     for (path, kind, recipe) in [
         (
             "/nifi/leaders/Primary Node",
@@ -557,6 +590,7 @@ fn systems_with_curator_name_both() {
         );
         assert!(lock.hands_off.is_some(), "{path}");
     }
+
     // Other programs use similar names.
     let shop = LayoutTree::parse("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
     let names = "storm.LeaderElector or curator.LeaderLatch";
@@ -567,6 +601,7 @@ fn systems_with_curator_name_both() {
         "_c_{a}-latch-0000000000 |",
     );
     assert_eq!(lock.hands_off, None);
+
     let unified = LayoutTree::parse("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
     unified.check_lock(
         "/unified/leaders/x",
@@ -574,6 +609,7 @@ fn systems_with_curator_name_both() {
         Certain,
         "_c_{a}-lock-0000000000 |",
     );
+
     let plain = LayoutTree::parse("/app/leader/_c_{a}-latch-0000000000 @1");
     let names = "curator.LeaderLatch or zookeeper-client.Lock";
     assert_eq!(
@@ -598,6 +634,7 @@ fn bookkeeper_auditor_and_locks_on_ledgers() {
         Certain,
         "V_0000000000 | V_0000000001>V_0000000000",
     );
+
     let locks = LayoutTree::parse(
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123
          /ledgers/underreplication/locks/urL9000000123 @1
@@ -610,6 +647,7 @@ fn bookkeeper_auditor_and_locks_on_ledgers() {
         Certain,
         "urL9000000123 urL0000000123 |",
     );
+
     assert_eq!(
         lock.holders[0].sequence, None,
         "the number is the id of a ledger"
@@ -630,6 +668,7 @@ fn pulsar_accumulo_vitess_and_helix() {
         lock.holders[0].identity.as_deref(),
         Some("http://broker-1:8080")
     );
+
     let accumulo = LayoutTree::parse(
         "/accumulo/i/managers/lock/zlock#{a}#0000000000 @1
          /accumulo/i/managers/lock/zlock#{b}#0000000001 @2",
@@ -641,12 +680,14 @@ fn pulsar_accumulo_vitess_and_helix() {
         Certain,
         members,
     );
+
     let vitess = LayoutTree::parse(
         r#"/vitess/global/keyspaces/k/locks/0000000000 @1 = {"Action":"Reshard","HostName":"h","UserName":"u"}"#,
     );
     let path = "/vitess/global/keyspaces/k/locks";
     let lock = vitess.check_lock(path, "vitess.Lock", Certain, "0000000000 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h"));
+
     let helix = LayoutTree::parse(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
     helix.check_lock(
         "/pinot/CONTROLLER/LEADER",
@@ -654,6 +695,7 @@ fn pulsar_accumulo_vitess_and_helix() {
         Certain,
         "LEADER |",
     );
+
     let instances = LayoutTree::parse("/pinot/LIVEINSTANCES/Server_1 @1");
     instances.check_lock(
         "/pinot/LIVEINSTANCES",
@@ -686,6 +728,7 @@ fn old_delay_does_not_turn_times_into_ids() {
             .map(|(number, field)| format!("/q/queue-|{field}|{number:010} {framed}"));
         LayoutTree::parse(&items.collect::<Vec<_>>().join("\n"))
     };
+
     let delay = queue(["19A00000000", "00001388"]);
     delay.check_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
     let items = views::items(&delay.0, &at("/q"), 0, 9).unwrap();
@@ -704,6 +747,7 @@ fn curator_queue_shard() {
         "/q/queue-{a}/queue-0000000000 = \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}",
     );
     let path = "/q/queue-129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5";
+
     queue.check_queue(
         path,
         "curator.QueueSharder or curator.DistributedQueue",
@@ -717,6 +761,7 @@ fn hand_written_locks_are_recognised_by_name() {
     let lock = LayoutTree::parse("/jobs/writelock_0000000000 @1\n/jobs/writelock_0000000001 @2");
     let members = "writelock_0000000000 | writelock_0000000001>writelock_0000000000";
     lock.check_lock("/jobs", "zookeeper-docs.Lock", Likely, members);
+
     let bare = LayoutTree::parse("/app/locks/orders/0000000000 @1");
     bare.check_lock(
         "/app/locks/orders",
@@ -724,6 +769,7 @@ fn hand_written_locks_are_recognised_by_name() {
         Likely,
         "0000000000 |",
     );
+
     let election = LayoutTree::parse("/app/leader/guid-7-0000000000 @1");
     election.check_lock(
         "/app/leader",
@@ -731,6 +777,7 @@ fn hand_written_locks_are_recognised_by_name() {
         Likely,
         "guid-7-0000000000 |",
     );
+
     let shared = LayoutTree::parse("/l/read-0000000000 @1\n/l/write-0000000001 @2");
     let members = "read-0000000000 | write-0000000001>read-0000000000";
     shared.check_lock("/l", "zookeeper-docs.SharedLock", Likely, members);

@@ -110,6 +110,7 @@ fn next_reader_joins_remaining_readers() {
     zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000001", guid(1)), 1);
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000002", guid(2)), 1);
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000003", guid(3)), 2);
+
     let revision = zk.revision();
     let lock = lock_at(&revision, "/l");
     let writer = lock
@@ -138,6 +139,7 @@ fn waiters_pending_leases_and_inner_locks_are_refused() {
             "{file}"
         );
     }
+
     let revision = fixture("curator-5.7-semaphore");
     let inner = first_lock(&revision).waiters.pop().unwrap();
     assert!(inner.path.as_str().contains("/locks/"));
@@ -154,11 +156,13 @@ fn changed_znode_is_refused() {
         |member| member.session = None,
         |member| member.path = at("/nowhere"),
     ];
+
     for change in changes {
         let mut other = holder.clone();
         change(&mut other);
         assert_eq!(release(&revision, &other), Err(RefusalCode::Changed));
     }
+
     let mut directory = holder.clone();
     directory.path = first_lock(&revision).path;
     let stat = revision.tree.get(&directory.path).unwrap().stat();
@@ -175,10 +179,12 @@ fn digest_ignores_effects_and_warnings() {
     let before = release(&revision, &lock.holders[0]).unwrap();
     let mut tree: Tree = revision.tree.clone();
     assert!(tree.remove(&lock.waiters[1].path));
+
     let revision = with_tree(&revision, tree);
     let after = plan(&revision, "demo", &before.action).unwrap();
     assert_ne!(before.effects, after.effects);
     assert_eq!(before.digest, after.digest);
+
     assert_ne!(
         before.digest,
         plan(&revision, "other", &before.action).unwrap().digest

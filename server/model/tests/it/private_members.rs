@@ -19,6 +19,7 @@ fn with_private(tree: &Tree, paths: &[ZnodePath], has_owners: bool, now: Timesta
         }
         tree.put(path, record);
     }
+
     tree
 }
 
@@ -31,6 +32,7 @@ fn with_private_leaves(revision: &Revision, has_owners: bool) -> Revision {
         znode.child_count() == 0 && (znode.stat().owner().is_some() || is_member(path))
     });
     let leaves: Vec<_> = leaves.map(|(path, _)| path).collect();
+
     live_revision(
         with_private(&revision.tree, &leaves, has_owners, revision.at),
         revision.at,
@@ -42,6 +44,7 @@ fn contenders(lock: &Lock) -> (Vec<&str>, Vec<&str>) {
     fn names(members: &[Member]) -> Vec<&str> {
         members.iter().map(|member| member.name.as_str()).collect()
     }
+
     let mut holders = names(&lock.holders);
     holders.sort_unstable();
     let mut waiters = names(&lock.waiters);
@@ -78,6 +81,7 @@ fn recorded_locks_keep_their_holders_and_order() {
                     "{name}: {} is gone",
                     lock.path
                 );
+
                 if let Some(found) = found {
                     assert_eq!(
                         contenders(found),
@@ -90,6 +94,7 @@ fn recorded_locks_keep_their_holders_and_order() {
             }
         }
     }
+
     assert!(compared > 50, "{compared}");
 }
 
@@ -127,6 +132,7 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
         let mut tree = TestTree::default();
         tree.kazoo("/lock", &[1, 2]);
         tree.semaphore("/semaphore", &[3], &[4]);
+
         let before = tree.revision();
 
         tree.tree.remove(&at(directory));
@@ -134,6 +140,7 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
             &at(directory),
             Record::private(&at(directory), None, tree.now()),
         );
+
         let locks = all_locks(&tree.after(&before));
         assert!(
             matches!(&locks[..], [other] if !directory.starts_with(other.path.as_str())),
@@ -147,6 +154,7 @@ fn holder_that_becomes_private_keeps_its_tenure() {
     // Directories of claims have such names too.
     let mut tree = TestTree::default();
     tree.kazoo("/my-lock", &[1, 2]);
+
     let before = tree.revision();
     let path = at(&tree.nth_child("/my-lock", 0));
 
@@ -155,6 +163,7 @@ fn holder_that_becomes_private_keeps_its_tenure() {
         &path,
         Record::private(&path, Some(&earlier), Timestamp(i64::MAX)),
     );
+
     let after = with_tree(&before, tree.tree.clone());
 
     let old = lock_at(&before, "/my-lock");
@@ -164,6 +173,7 @@ fn holder_that_becomes_private_keeps_its_tenure() {
         (old.held_since, old.holders[0].session)
     );
     assert!(!new.holders[0].has_stat());
+
     let release = Action::Release((&new.holders[0]).into());
     assert_eq!(
         try_plan(&after, &release).map(drop),

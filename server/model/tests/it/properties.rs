@@ -112,6 +112,7 @@ fn name() -> impl Strategy<Value = String> {
             hex,
         ])
     });
+
     let directory = select(vec![
         "leases",
         "locks",
@@ -142,6 +143,7 @@ pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
         "election",
         "leader-lock",
     ]);
+
     (vec(directories, 0..3), name()).prop_map(|(directories, name)| {
         let text: String = directories
             .iter()
@@ -215,6 +217,7 @@ pub(crate) fn assert_totals(znode: &Znode) {
         descendants += child.descendants() + 1;
         bytes += child.subtree_bytes();
     }
+
     assert_eq!(
         (znode.descendants(), znode.subtree_bytes()),
         (descendants, bytes)
@@ -229,12 +232,14 @@ pub(crate) fn assert_counts_match_members(revision: &Revision) {
             lock.holders.len(),
             "holders of {path}"
         );
+
         assert_eq!(
             lock.blocked as usize,
             lock.waiters.len(),
             "waiters of {path}"
         );
     }
+
     for path in views::queue_paths(revision, "", QueueSort::Path) {
         let queue = views::queue(revision, &path).unwrap();
         let items = views::items(revision, &path, 0, usize::MAX).unwrap();
@@ -303,6 +308,7 @@ fn has_deadlock(revision: &Revision) -> bool {
             .filter_map(|member| member.session)
             .collect::<BTreeSet<_>>()
     };
+
     let mut stuck: BTreeSet<SessionId> = locks
         .iter()
         .flat_map(|lock| sessions(&lock.waiters))
@@ -325,6 +331,7 @@ fn has_deadlock(revision: &Revision) -> bool {
                     }
                 })
         };
+
         let left: BTreeSet<SessionId> = stuck.iter().copied().filter(blocked).collect();
         if left.len() == stuck.len() {
             return !stuck.is_empty();

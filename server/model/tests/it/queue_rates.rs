@@ -121,6 +121,7 @@ fn change_costs_the_same_in_long_declared_queues() {
             r"s-(?<sequence>\d+)",
         )
     };
+
     let ranked = declaration(
         "ranked",
         "/*/ranked",
@@ -128,10 +129,12 @@ fn change_costs_the_same_in_long_declared_queues() {
         r"(?<priority>\d)-(?<sequence>\d+)",
     );
     let all = declarations([semaphore, ranked]);
+
     let declared = |(now, zk): (Revision, TestTree)| {
         let now = now.with_declarations(all.clone(), now.at);
         (now, zk)
     };
+
     let slots = |members| {
         declared(with_members(
             members,
@@ -139,6 +142,7 @@ fn change_costs_the_same_in_long_declared_queues() {
             1,
         ))
     };
+
     let items = |members| {
         declared(with_members(
             members,
@@ -146,6 +150,7 @@ fn change_costs_the_same_in_long_declared_queues() {
             0,
         ))
     };
+
     let few = slots(100);
     let many = slots(100_000);
     let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();

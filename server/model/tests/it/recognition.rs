@@ -22,6 +22,7 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
     let recorded = Fixture::load(name);
     let locks = all_locks(&recorded.revision);
     assert_eq!(all_queues(&recorded.revision), [], "there is no queue");
+
     for lock in &locks {
         assert_eq!(lock.kind, kind, "{}", lock.path);
         assert!(
@@ -32,6 +33,7 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
         );
         assert_eq!(lock.held_by as usize, lock.holders.len());
         assert_eq!(lock.blocked as usize, lock.waiters.len());
+
         for pair in [&lock.holders, &lock.waiters]
             .iter()
             .flat_map(|members| members.windows(2))
@@ -43,6 +45,7 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
                 pair[1].name
             );
         }
+
         assert!(lock.holders.iter().all(|holder| holder.waits_for.is_none()));
         assert!(lock.waiters.iter().all(|waiter| waiter.waits_for.is_some()));
         let first = lock.holders.first().map(|holder| holder.created);
@@ -52,6 +55,7 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
             "the console saw nobody acquire"
         );
     }
+
     let held = paths(locks.iter().flat_map(|lock| &lock.holders));
     let waiting = paths(locks.iter().flat_map(|lock| &lock.waiters));
     recorded.assert_paths("holders", &held);
@@ -70,6 +74,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
         "{}",
         queue.recipe
     );
+
     let items = items(&recorded, &queue);
     assert_eq!(
         u64::from(queue.depth),
@@ -77,6 +82,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
     );
     assert_eq!(queue.depth as usize, items.len());
     assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()));
+
     if !recorded.expected["order"].is_null() {
         assert_eq!(
             items
@@ -86,14 +92,17 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
             recorded.texts("order")
         );
     }
+
     let after_first =
         views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
+
     if let [_, deleted, rest @ ..] = items.as_slice() {
         let mut tree = recorded.revision.tree.clone();
         tree.remove(&deleted.path);
         let revision = with_tree(&recorded.revision, tree);
         let page = views::items_after(&revision, &queue.path, Some(&deleted.name), 9).unwrap();
+
         assert!(
             page.iter()
                 .map(|item| &item.name)
@@ -101,6 +110,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
             "{name}: {page:?}"
         );
     }
+
     (recorded, queue)
 }
 
@@ -260,6 +270,7 @@ fn kazoo_semaphore() {
         Some(&lock.path),
         "the first waiter watches the leases"
     );
+
     assert_eq!(
         lock.waiters[1].waits_for.as_ref(),
         Some(&lock.waiters[0].path)
@@ -278,6 +289,7 @@ fn salt_semaphore_with_persistent_leases() {
         (lock.confidence, lock.capacity),
         (Confidence::Certain, Some(2))
     );
+
     let holders: Vec<_> = lock
         .holders
         .iter()
@@ -361,6 +373,7 @@ fn curator_priority_queue() {
     let items = items(&recorded, &queue);
     let priorities: Vec<_> = items.iter().map(|item| item.priority).collect();
     assert_eq!(priorities, [Some(-3), Some(0), Some(5), Some(1000)]);
+
     let payloads: Vec<_> = items
         .iter()
         .map(|item| item.preview.text().unwrap().to_owned())
@@ -373,16 +386,19 @@ fn curator_delay_queue_is_sorted_by_time() {
     let recorded = Fixture::load("curator-5.7-delay-queue");
     let [queue] = all_queues(&recorded.revision).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Delay);
+
     let items = items(&recorded, &queue);
     assert!(
         items
             .windows(2)
             .all(|pair| pair[0].not_before < pair[1].not_before)
     );
+
     // The recording lists the items by name.
     let mut times: Vec<i64> =
         serde_json::from_value(recorded.expected["epochs_ms"].clone()).unwrap();
     times.sort_unstable();
+
     assert_eq!(
         items
             .iter()
@@ -400,6 +416,7 @@ fn curator_queue_with_lock_path_shows_taken_items() {
         (queue.depth, queue.in_flight, queue.consumers),
         (3, Some(1), Some(1))
     );
+
     let mut taken = items(&recorded, &queue);
     taken.retain(|item| item.taken_by.is_some());
     assert_eq!(
@@ -409,6 +426,7 @@ fn curator_queue_with_lock_path_shows_taken_items() {
             .unwrap()
     );
     assert_eq!(taken.len(), 1);
+
     assert_eq!(
         all_locks(&recorded.revision),
         [],
@@ -425,6 +443,7 @@ fn kazoo_locking_queue_shows_taken_items() {
         (queue.depth, queue.in_flight, queue.consumers),
         (3, Some(1), Some(1))
     );
+
     let items = items(&recorded, &queue);
     let taken: Vec<_> = items
         .iter()
@@ -446,6 +465,7 @@ fn taskflow_job_board_shows_claims() {
         (Some(2), Some(2), 0)
     );
     assert!(queue.hands_off.is_some());
+
     for item in items(&recorded, &queue) {
         let owner = recorded.expected["owners"][item.path.as_str()].as_str();
         assert_eq!(
@@ -473,6 +493,7 @@ fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: Membe
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.kind, kind);
     assert_eq!(lock.recipe.to_string(), recipe);
+
     let members: Vec<_> = lock.holders.iter().chain(&lock.waiters).collect();
     assert!(
         members.iter().all(|member| member.state == state),
@@ -531,6 +552,7 @@ fn double_barrier_opens_when_ready_exists() {
             (filling.held_by, filling.confidence),
             (0, Confidence::Likely)
         );
+
         let full = lock(full, MemberState::Holding);
         assert_eq!((full.blocked, full.confidence), (0, Confidence::Certain));
         assert!(full.hands_off.is_some() && full.findings.is_empty());
@@ -549,6 +571,7 @@ fn set_partitioner_has_locks_and_a_group() {
         (groups.len(), groups[0].holders.len(), partitions.len()),
         (1, 2, 3)
     );
+
     for worker in &groups[0].holders {
         let name = worker
             .identity
@@ -579,6 +602,7 @@ fn kazoo_lease_shows_holder_and_end() {
         recorded.expected["holder"].as_str()
     );
     assert_eq!(lock.holders[0].session, None);
+
     let runs = &lock.findings[0];
     assert_eq!(runs.code, "lease_runs");
     assert_contains(&runs.sentence, "2026-11-23 22:04:55 UTC");
@@ -597,6 +621,7 @@ fn kazoo_multi_lease_has_one_lock_per_lease() {
             .filter(|obtained| *obtained)
             .count()
     );
+
     assert!(
         locks
             .iter()
@@ -612,6 +637,7 @@ fn hadoop_elector_is_never_released() {
         (lock.kind, lock.recipe.to_string().as_str()),
         (LockKind::Election, "hadoop.ActiveStandbyElector")
     );
+
     recorded.assert_paths("holders", &paths(&lock.holders));
     recorded.assert_paths("waiters", &paths(&lock.waiters));
     assert_eq!(
@@ -629,6 +655,7 @@ fn patroni_leader_and_members_are_never_released() {
         (leader.kind, members.kind),
         (LockKind::Election, LockKind::Group)
     );
+
     recorded.assert_paths("holders", &paths(&leader.holders));
     recorded.assert_paths("members", &paths(&members.holders));
     assert_eq!(leader.holders[0].identity.as_deref(), Some("pg0"));
@@ -642,12 +669,14 @@ fn clickhouse_queues_and_election_allow_no_action() {
     assert_eq!(election.recipe.to_string(), "clickhouse.LeaderElection");
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
     assert!(election.hands_off.is_some() && election.findings.is_empty());
+
     // Nobody consumes the log, the blocks and the mutations of a table.
     let queues = all_queues(&recorded.revision);
     let found: Vec<_> = queues
         .iter()
         .map(|queue| (queue.path.as_str(), queue.recipe.to_string(), queue.depth))
         .collect();
+
     let depth = |replica: &str| {
         u32::try_from(recorded.expected["queue_depth"][replica].as_u64().unwrap()).unwrap()
     };
@@ -672,6 +701,7 @@ fn clickhouse_queues_and_election_allow_no_action() {
             ),
         ]
     );
+
     assert!(
         queues
             .iter()
@@ -716,6 +746,7 @@ fn idle_lock_and_empty_queue_stay_visible() {
             views::lock(&revision, &path, 9),
             views::queue(&revision, &path),
         );
+
         let mut tree = revision.tree.clone();
         let children: Vec<String> = tree
             .get(&path)
@@ -726,6 +757,7 @@ fn idle_lock_and_empty_queue_stay_visible() {
         children
             .iter()
             .for_each(|name| assert!(tree.remove(&path.child(name).unwrap())));
+
         let idle = with_tree(&revision, tree.clone());
         match before {
             (Some(lock), None) => {
@@ -747,6 +779,7 @@ fn idle_lock_and_empty_queue_stay_visible() {
             }
             other => panic!("{other:?}"),
         }
+
         assert!(tree.remove(&path));
         let deleted = idle.next(tree, revision.info.clone(), revision.at);
         assert_eq!(views::lock(&deleted, &path, 9), None);

@@ -31,6 +31,7 @@ fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
             "{}",
             change.path
         );
+
         match change.after {
             Some(znode) => drop(znodes.insert(change.path, znode)),
             None => drop(znodes.remove(&change.path)),
@@ -72,8 +73,10 @@ fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
     all.extend((1..5).map(|session| View::Session {
         session: SessionId(session),
     }));
+
     let paths = views::lock_paths(live, "", LockSort::Path);
     all.extend(paths.into_iter().map(|path| View::Lock { path }));
+
     for view in all {
         assert_eq!(
             view_content(&rebuilt, &view),
@@ -226,11 +229,13 @@ fn next_contenders_acquire_when_holder_leaves() {
         let number = u32::try_from(number).unwrap();
         zk.ephemeral(&format!("/l/{}", name(kind, number)), i64::from(number) + 1);
     }
+
     assert_eq!(
         RecordedChanges::all(&zk.revision()).acquired.len(),
         1,
         "only the writer holds"
     );
+
     let readers = [name("rlock", 1), name("rlock", 2)];
     assert_eq!(
         acquired_after_first(&mut zk, &format!("/l/{}", name("lock", 0))),
@@ -240,6 +245,7 @@ fn next_contenders_acquire_when_holder_leaves() {
         acquired_after_first(&mut zk, &format!("/l/{}", readers[0])).is_empty(),
         "another reader holds"
     );
+
     assert_eq!(
         acquired_after_first(&mut zk, &format!("/l/{}", readers[1])),
         [name("lock", 3)]
@@ -251,12 +257,14 @@ fn declared_lock_is_recorded_with_its_declaration() {
     let mut zk = TestTree::default();
     zk.ephemeral("/jobs/b-7", 1);
     zk.ephemeral("/jobs/a-9", 2);
+
     let mutex = declaration(
         "jobs",
         "/jobs",
         DeclaredKind::Mutex,
         "[a-z]-(?<sequence>[0-9]+)",
     );
+
     let live = zk.revision();
     let live = live.with_declarations(declarations([mutex]), live.at);
     assert_eq!(lock_at(&live, "/jobs").holders[0].name, "b-7");
@@ -271,11 +279,13 @@ fn lock_recognised_by_watches_is_recorded() {
         .iter()
         .zip([1, 2])
         .for_each(|(path, session)| zk.ephemeral(path, session));
+
     let before = zk.revision();
     let mut znodes = recorded_znodes(&before);
     let report = watches(&before, "/workers", 1, &[(&members[0], &[2])]);
     let live = before.with_session_report(Arc::new(report), before.at);
     apply(RecordedChanges::between(&before, &live), &mut znodes);
+
     let lock = |revision: &Revision| views::lock(revision, &at("/workers"), 9);
     assert_eq!(lock(&live).unwrap().blocked, 1);
     assert_eq!(lock(&rebuild(&live, &znodes)), lock(&live));
@@ -293,12 +303,14 @@ fn queue_sample_is_hidden_if_its_items_may_be() {
             Vec::new(),
         )
     };
+
     let queue = |path: &str| Queue {
         path: at(path),
         depth: 3,
         findings: vec![finding(path)],
         ..Queue::default()
     };
+
     let moment = RecordedMoment {
         queues: vec![queue("/a/jobs"), queue("/b/jobs")],
         ..RecordedMoment::default()
@@ -308,6 +320,7 @@ fn queue_sample_is_hidden_if_its_items_may_be() {
     let Content::Overview(overview) = view_content(&rebuilt, &View::Overview) else {
         panic!("{rebuilt:?}")
     };
+
     assert_eq!(
         (overview.queues, overview.items, overview.findings.len()),
         (2, 6, 2)
@@ -322,6 +335,7 @@ fn queue_sample_is_hidden_if_its_items_may_be() {
         views::queue_paths(&restricted, "", QueueSort::Path),
         [at("/b/jobs")]
     );
+
     let rules = NameRules {
         masked: "a",
         ..NameRules::default()

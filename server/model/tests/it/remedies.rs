@@ -26,6 +26,7 @@ pub(crate) fn remedy(revision: &Revision, lock: &ZnodePath, kind: RemedyKind) ->
         [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
         "the gentlest first"
     );
+
     remedies
         .into_iter()
         .find(|remedy| remedy.kind == kind)
@@ -57,6 +58,7 @@ fn only_listening_holders_are_asked_to_release() {
     let path = &lock.path;
     let holder = &lock.holders[0];
     let own = holder.session.unwrap().0;
+
     // No server reported its watches.
     let revoke = remedy(&revision, path, RemedyKind::Revoke);
     assert!(
@@ -75,12 +77,14 @@ fn only_listening_holders_are_asked_to_release() {
             ),
         )
     };
+
     let listening = watched_by(&[own, 7]);
     let revoke = remedy(&listening, path, RemedyKind::Revoke);
     assert!(
         revoke.offered && !revoke.why.contains("cannot tell"),
         "{revoke:?}"
     );
+
     let planned = plan(&listening, "c", &Action::Revoke(revoke.target.unwrap())).unwrap();
     assert_eq!(
         planned.steps,
@@ -104,9 +108,11 @@ fn only_listening_holders_are_asked_to_release() {
         (false, Some(RefusalCode::NotAllowed), None)
     );
     assert_contains(&refused.why, "does not watch its own znode");
+
     // Without the reports of all servers after the lock was acquired, the holder may listen.
     let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
     assert!(remedy(&with_report(&revision, partial), path, RemedyKind::Revoke).offered);
+
     let early = watches(&revision, path.as_str(), -100_000, &[]);
     assert!(remedy(&with_report(&revision, early), path, RemedyKind::Revoke).offered);
 
@@ -123,6 +129,7 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     let mut zk = TestTree::default();
     let name = |number: u32| format!("/l/_c_{}-lock-{number:010}", guid(number));
     zk.create(&name(0), 1, b"__REVOKE__");
+
     let now = zk.revision();
     let planned = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap();
     assert_eq!(
@@ -161,6 +168,7 @@ fn only_curator_mutexes_can_be_revoked() {
             "{file}"
         );
     }
+
     let latch = first_lock(&fixture("curator-5.7-leader-latch")).path;
     let why = remedy(
         &fixture("curator-5.7-leader-latch"),
@@ -176,6 +184,7 @@ fn stop_remedy_shows_client_and_ephemerals() {
     let mut zk = TestTree::default();
     zk.curator("/l", &[1, 2]);
     zk.ephemeral("/elsewhere/a", 1);
+
     let now = zk.revision();
     let stop = remedy(&now, &at("/l"), RemedyKind::Stop);
     assert!(
@@ -294,6 +303,7 @@ fn release_warnings_describe_each_library() {
         let revision = fixture(file);
         let holder = &first_lock(&revision).holders[0];
         let planned = release(&revision, holder.path.as_str()).unwrap();
+
         // No server reported its watches.
         let expected = ["old_holder_not_told", "no_undo", "holder_unchecked"];
         assert_eq!(codes(&planned.warnings), expected, "{file}");
@@ -302,11 +312,13 @@ fn release_warnings_describe_each_library() {
             "{file}: {}",
             planned.warnings[0].sentence
         );
+
         let effect = planned
             .effects
             .iter()
             .find(|message| message.code == "old_release")
             .unwrap();
+
         assert!(
             effect.sentence.contains(late_release),
             "{file}: {}",
@@ -324,11 +336,13 @@ fn non_holders_are_refused_with_reason() {
             .unwrap_err()
             .detail
     };
+
     let waiter = |file: &str| {
         let revision = fixture(file);
         let waiter = first_lock(&revision).waiters.pop().unwrap();
         release(&revision, waiter.path.as_str()).unwrap_err().detail
     };
+
     for (detail, expected) in [
         (waiter("go-zookeeper-lock"), "phantom holder"),
         (waiter("zk-recipes-write-lock"), "hangs forever"),
@@ -373,14 +387,17 @@ fn non_holders_are_refused_with_reason() {
     ] {
         assert!(detail.contains(expected), "{expected}: {detail}");
     }
+
     // A foreign child that would become the holder.
     let mut zk = TestTree::default();
     zk.curator("/l", &[1, 2]);
     zk.dir("/l/0-note");
+
     let now = zk.revision();
     let holder = views::lock(&now, &at("/l"), 1).unwrap().holders.remove(0);
     let detail = release(&now, holder.path.as_str()).unwrap_err().detail;
     assert!(detail.contains("`0-note` is in this lock"), "{detail}");
+
     assert_eq!(
         release(&now, "/l/0-note").unwrap_err().code,
         RefusalCode::NoLock
@@ -395,6 +412,7 @@ fn likely_and_system_locks_have_no_remedies() {
             let lock = views::lock(&revision, &path, usize::MAX).unwrap();
             let (remedies, cures) = views::remedies(&revision, &path);
             assert_eq!(cures, [], "{file}: no lock is blocked");
+
             let holders: BTreeSet<&ZnodePath> =
                 lock.holders.iter().map(|holder| &holder.path).collect();
             assert_eq!(
@@ -405,6 +423,7 @@ fn likely_and_system_locks_have_no_remedies() {
                 holders,
                 "{file}"
             );
+
             let is_refused = lock.confidence == Confidence::Likely
                 || lock.hands_off.is_some()
                 || lock.kind == LockKind::Group;
@@ -415,10 +434,12 @@ fn likely_and_system_locks_have_no_remedies() {
                     remedy.why
                 );
                 assert_eq!(remedy.offered, remedy.code.is_none(), "{file}");
+
                 if remedy.kind == RemedyKind::Release {
                     assert_eq!(remedy.offered, !is_refused, "{file} {path}: {}", remedy.why);
                     assert_eq!(remedy.target.is_some(), remedy.offered);
                 }
+
                 assert!(
                     remedy.kind != RemedyKind::Revoke || !is_refused || !remedy.offered,
                     "{file}"
@@ -438,9 +459,11 @@ fn evict_releases_all_locks_of_session() {
     zk.kazoo("/a/five", &[8, 1]);
     zk.ephemeral("/a/six/lock-0000000001", 1);
     zk.ephemeral("/a/other", 1);
+
     let now = zk.revision();
     let planned = evict(&now, 1).unwrap();
     assert_eq!(planned.subject, at("/a/four"));
+
     let locks: BTreeSet<_> = planned
         .deleted_znodes()
         .map(|znode| znode.path.parent().unwrap())
@@ -460,6 +483,7 @@ fn evict_releases_all_locks_of_session() {
             .iter()
             .all(|znode| znode.session == Some(SessionId(1)))
     );
+
     let pins = planned
         .steps
         .iter()
@@ -471,21 +495,25 @@ fn evict_releases_all_locks_of_session() {
         .filter(|step| matches!(step, Step::Touch { .. }))
         .count();
     assert_eq!((pins, touches), (2, 2));
+
     let first_delete = planned
         .steps
         .iter()
         .position(|step| matches!(step, Step::Delete { .. }))
         .unwrap();
     assert_eq!(first_delete, 4, "the pins precede the transaction");
+
     // A likely lock is excluded.
     let [excluded] = planned.excluded.as_slice() else {
         panic!("{:?}", planned.excluded)
     };
+
     assert_eq!(
         (excluded.path.as_str(), excluded.code),
         ("/a/six/lock-0000000001", RefusalCode::NotAllowed)
     );
     assert!(codes(&planned.warnings).contains(&"left_alone"));
+
     let next = |lock: &str| {
         let here = planned
             .effects
@@ -495,6 +523,7 @@ fn evict_releases_all_locks_of_session() {
             .map(|message| message.code.as_str())
             .collect::<Vec<_>>()
     };
+
     assert_eq!(next("one"), ["next_holder"]);
     assert_eq!(next("two"), ["nobody_waits"]);
     assert_eq!(next("three"), ["next_holder", "still_waiting"]);
@@ -510,6 +539,7 @@ fn evict_releases_all_locks_of_session() {
         RefusalCode::NotHolder,
         "the session only waits"
     );
+
     // The session has released a lock, so the plan differs.
     zk.delete(planned.identities[0].path.as_str());
     let after = evict(&zk.after(&now), 1).unwrap();
@@ -522,14 +552,17 @@ fn evict_beyond_one_transaction_is_refused() {
     for lock in 0..1_001 {
         zk.curator(&format!("/many/{lock:04}"), &[1]);
     }
+
     let refused = evict(&zk.revision(), 1).unwrap_err();
     assert_eq!(refused.code, RefusalCode::DataTooLarge);
     assert_contains(&refused.detail, "1001");
+
     let mut zk = TestTree::default();
     let long = "x".repeat(2_000);
     for lock in 0..600 {
         zk.curator(&format!("/many/{lock:04}{long}"), &[1]);
     }
+
     assert_eq!(
         evict(&zk.revision(), 1).unwrap_err().code,
         RefusalCode::DataTooLarge
@@ -547,11 +580,13 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
         RefusalCode::NotAllowed,
         "the lease may still be granted"
     );
+
     let now = after_seconds(revision, 125);
     let (_, cures) = views::remedies(&now, &lock);
     let [offered] = cures.as_slice() else {
         panic!("{cures:?}")
     };
+
     assert!(offered.offered && offered.kind == RemedyKind::Cure);
     assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
     let planned = cure(&now, pending.path.as_str()).unwrap();
@@ -563,6 +598,7 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
         }]
     );
     assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
+
     // The supposed holder may also be pending.
     let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
@@ -575,6 +611,7 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
         cure(&now, holder.path.as_str()).unwrap_err().code,
         RefusalCode::NotAllowed
     );
+
     assert_eq!(
         release(&now, pending.path.as_str()).unwrap_err().code,
         RefusalCode::NotHolder
@@ -587,6 +624,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
     zk.ephemeral(&name("rlock", 1), 2);
     zk.ephemeral(&name("lock", 2), 3);
+
     let reader = name("rlock", 1);
     let writer = name("lock", 2);
     let now = zk.revision();
@@ -600,6 +638,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
     let found = views::findings(&stuck, Some("watches_later"), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
+
     let (_, cures) = views::remedies(&stuck, &at("/l"));
     assert_eq!(cures[0].target, Some(target(&now, &writer)));
     let planned = cure(&stuck, &writer).unwrap();
@@ -611,6 +650,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
         cure(&stuck, &reader).unwrap_err().code,
         RefusalCode::NotAllowed
     );
+
     // The session may watch the writer because of its other contender.
     zk.ephemeral(&name("lock", 3), 2);
     let several = zk.after(&now);
@@ -626,6 +666,7 @@ fn readers_after_released_writer_acquire_together() {
     for number in 1..=5 {
         zk.ephemeral(&name("rlock", number), i64::from(number) + 1);
     }
+
     zk.ephemeral(&name("lock", 6), 7);
     let now = zk.revision();
     let planned = release(&now, &name("lock", 0)).unwrap();

@@ -111,6 +111,7 @@ fn hidden_or_masked_holder_still_holds() {
         "the second contender still waits"
     );
     assert_eq!(visible.waiters[0].waits_for, None);
+
     let masked = Revision::restricted(
         &full,
         &NameRules {
@@ -128,6 +129,7 @@ fn session_age_ignores_hidden_znodes() {
     let mut zk = TestTree::default();
     zk.ephemeral("/secret", 1);
     zk.ephemeral("/open", 1);
+
     let rules = NameRules {
         hidden: "secret",
         ..NameRules::default()
@@ -141,6 +143,7 @@ fn unrestricted_subtrees_are_shared() {
     let mut zk = TestTree::default();
     zk.create("/open/a", 0, b"x");
     zk.create("/secret/b", 0, b"x");
+
     let rules = NameRules {
         hidden: "secret",
         ..NameRules::default()
@@ -148,6 +151,7 @@ fn unrestricted_subtrees_are_shared() {
     let visible = zk.tree.restricted(&rules, None);
     let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open")).unwrap());
     assert_eq!(child(&visible), child(&zk.tree));
+
     let open = NameRules {
         hidden: "nothing",
         ..NameRules::default()

@@ -57,6 +57,7 @@ fn requeued_item_is_reported_after_five_returns() {
     for _ in 0..4 {
         queue.requeue(b"poison");
     }
+
     assert_eq!(find(&queue.now, CODE), None);
     queue.requeue(b"poison");
     let finding = expect_finding(&queue.now, CODE);
@@ -65,6 +66,7 @@ fn requeued_item_is_reported_after_five_returns() {
         (Severity::Warn, &vec![at(&queue.path())])
     );
     assert_contains(&finding.sentence, "likely");
+
     assert_eq!(
         find(&after_seconds(queue.now, 700), CODE),
         None,
@@ -95,6 +97,7 @@ fn equal_items_at_the_same_time_do_not_return() {
         .zk
         .create("/q/queue-0000000001", 0, &framed(b"heartbeat"));
     queue.next();
+
     for number in 2..40 {
         queue.zk.delete(&format!("/q/queue-{:010}", number - 2));
         queue.next();
@@ -116,6 +119,7 @@ fn slowly_returning_data_is_only_info() {
         queue.zk.create(&queue.path(), 0, &framed(b"refresh"));
         queue.next();
     }
+
     assert_eq!(expect_finding(&queue.now, CODE).severity, Severity::Info);
 }
 
@@ -132,8 +136,10 @@ fn item_is_recognised_in_a_busy_queue() {
             queue.zk.delete(&path);
             queue.next();
         }
+
         queue.requeue(b"poison");
     }
+
     assert_eq!(
         expect_finding(&queue.now, CODE).members,
         [at(&queue.path())]
@@ -153,14 +159,17 @@ fn repeatedly_returned_entry_is_reported() {
         zk.delete(claim);
         now = zk.after(&now);
     }
+
     let finding = expect_finding(&now, CODE);
     assert_eq!(finding.severity, Severity::Warn);
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
     assert_contains(&finding.sentence, "at least 5 times");
+
     // An action on it waits until it is free. One on another taken item is refused.
     zk.ephemeral(claim, 7);
     zk.ephemeral("/q/taken/entry-100-0000000001", 8);
     now = zk.after(&now);
+
     let actions =
         [0, 1].map(|index| Action::Requeue(Target::from(&item(&now, "/q", index)).into()));
     assert_eq!(
@@ -174,6 +183,7 @@ fn repeatedly_returned_entry_is_reported() {
         ),
         (Some(false), None)
     );
+
     let plan = try_plan_following(&now, &actions[0]).unwrap();
     assert!(
         matches!(&plan.steps[0], Step::TryLock { path } if *path == at(claim)),
@@ -185,9 +195,11 @@ fn repeatedly_returned_entry_is_reported() {
         Err(RefusalCode::Taken),
         "without following it"
     );
+
     zk.delete(claim);
     now = zk.after(&now);
     assert_eq!(is_item_free(&now, &actions[0]), Some(true));
+
     // The consumer finishes the item.
     zk.delete("/q/entries/entry-100-0000000000");
     now = zk.after(&now);
@@ -203,6 +215,7 @@ fn action_follows_item_to_current_znode() {
     for _ in 0..6 {
         queue.requeue(b"poison");
     }
+
     let seen = queue.target();
     let actions = [
         Action::Requeue(seen.clone().into()),
@@ -216,12 +229,14 @@ fn action_follows_item_to_current_znode() {
         .clone()
         .map(|action| try_plan_following(&queue.now, &action).unwrap());
     queue.requeue(b"poison");
+
     for (action, before) in actions.iter().zip(&before) {
         assert_eq!(
             try_plan(&queue.now, action),
             Err(RefusalCode::Changed),
             "without following it"
         );
+
         let now = try_plan_following(&queue.now, action).unwrap();
         assert_eq!(
             now.digest, before.digest,
@@ -234,6 +249,7 @@ fn action_follows_item_to_current_znode() {
         );
         assert!(now.follows_item_data());
     }
+
     let other = Action::Requeue(Requeue {
         to: QueueEnd::Head,
         ..seen.clone().into()
@@ -242,6 +258,7 @@ fn action_follows_item_to_current_znode() {
         try_plan_following(&queue.now, &other).map(|plan| plan.digest),
         Ok(before[0].digest.clone())
     );
+
     // The item has no znode now.
     queue.zk.delete(&queue.path());
     queue.next();
@@ -250,6 +267,7 @@ fn action_follows_item_to_current_znode() {
         try_plan_following(&queue.now, &actions[0]),
         Err(RefusalCode::Taken)
     );
+
     // A new item with other data is not the same item.
     queue.number += 1;
     queue.zk.create(&queue.path(), 0, &framed(b"another"));
@@ -258,6 +276,7 @@ fn action_follows_item_to_current_znode() {
         try_plan_following(&queue.now, &actions[0]),
         Err(RefusalCode::Taken)
     );
+
     queue.now = queue.now.tick(Timestamp(queue.now.at.0 + 60_000)).unwrap();
     assert_eq!(
         try_plan_following(&queue.now, &actions[0]),
@@ -272,10 +291,12 @@ fn long_taken_item_is_reported_with_consumer() {
     for number in 0..30 {
         zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b"job");
     }
+
     zk.ephemeral("/q/taken/entry-100-0000000029", 7);
     let since = zk.now();
     let now = after_seconds(zk.revision(), 299);
     assert_eq!(findings(&now), []);
+
     let finding = expect_finding(&after_seconds(now, 1), "taken_long");
     assert_eq!(finding.severity, Severity::Warn);
     for part in [
@@ -296,6 +317,7 @@ fn item_is_followed_in_a_queue_named_entries() {
     let path = |number: u32| format!("/log/entries/queue-{number:010}");
     let mut zk = TestTree::default();
     zk.create(&path(0), 0, &framed(b"poison"));
+
     let mut now = zk.revision();
     for number in 0..5 {
         zk.delete(&path(number));

@@ -159,6 +159,7 @@ fn excerpt_surrounds_match_in_binary_data() {
     let mut zk = TestTree::default();
     let data = [&[0xff; 99][..], "Größe=7".as_bytes(), &[b'x'; 999]].concat();
     zk.create("/app/my-size", 0, &data);
+
     let page = search_all(&zk.tree, "größe");
     let excerpt = page.items[0].data.as_ref().unwrap();
     assert_eq!(
@@ -172,6 +173,7 @@ fn excerpt_surrounds_match_in_binary_data() {
             .count(),
         200
     );
+
     let name = search_all(&zk.tree, "SIZE").items.remove(0).name.unwrap();
     assert_eq!([name.before, name.matched, name.after], ["my-", "size", ""]);
     assert_eq!(search_all(&zk.tree, r"/(?-u)\xff=?G/").items.len(), 1);
@@ -182,12 +184,15 @@ fn path_excludes_other_subtrees() {
     let mut zk = TestTree::default();
     (0..500).for_each(|number| zk.create(&format!("/other/{number}"), 0, b"x"));
     (0..3).for_each(|number| zk.create(&format!("/app/{number}"), 0, b"x"));
+
     let mut visited = 0;
     let query = SearchQuery::parse("x path:/app/**").unwrap();
+
     let count = || {
         visited += 1;
         false
     };
+
     let page = search(&zk.tree, &query, None, usize::MAX, NOW, count, |_| None);
     assert_eq!(
         (page.items.len(), visited),
@@ -208,6 +213,7 @@ fn large_data_is_read_only_if_it_decides() {
     ] {
         zk.create(path, 0, &large(word));
     }
+
     zk.create("/small", 0, b"thread");
     let page = search_all(&zk.tree, "needle");
     assert_eq!(
@@ -240,6 +246,7 @@ fn large_data_is_read_only_if_it_decides() {
                 "thread"
             }))
         };
+
         let query = SearchQuery::parse(text).unwrap();
         let page = search(&zk.tree, &query, None, usize::MAX, NOW, || false, read_data);
         let znodes = |paths: &[&str]| paths.iter().map(|path| at(path)).collect::<Vec<_>>();
@@ -248,11 +255,13 @@ fn large_data_is_read_only_if_it_decides() {
             (znodes(expected), &znodes(reads)),
             "{text}"
         );
+
         let count = read.len() as u64;
         assert_eq!(
             (page.truncated, page.read, page.read_bytes),
             (0, count, count * 100_006)
         );
+
         if let Some(excerpt) = page.items.first().and_then(|found| found.data.as_ref()) {
             assert!(
                 excerpt.before.starts_with("xx") || excerpt.matched == "x",
@@ -277,6 +286,7 @@ fn hidden_and_masked_znodes_are_not_found() {
     let mut zk = TestTree::default();
     zk.create("/hidden/a", 0, b"canary");
     zk.create("/masked/b", 0, b"canary");
+
     let rules = NameRules {
         hidden: "hidden",
         masked: "masked",
@@ -284,6 +294,7 @@ fn hidden_and_masked_znodes_are_not_found() {
     };
     let tree = zk.tree.restricted(&rules, None);
     assert_eq!(search_all(&zk.tree, "canary").items.len(), 2);
+
     for query in [
         "canary",
         "hidden",
@@ -294,5 +305,6 @@ fn hidden_and_masked_znodes_are_not_found() {
     ] {
         assert_eq!(search_all(&tree, query).items, [], "{query}");
     }
+
     assert_eq!(search_all(&tree, "").total, 3);
 }

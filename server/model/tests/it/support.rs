@@ -42,6 +42,7 @@ pub(crate) fn watches(
             sessions.iter().map(|session| SessionId(*session)).collect(),
         )
     });
+
     let sessions = views::sessions(revision, "", usize::MAX).rows;
     let reported = sessions
         .iter()
@@ -52,6 +53,7 @@ pub(crate) fn watches(
         reported: Arc::new(reported),
         by_path: by_path.collect(),
     };
+
     SessionReport {
         at: time,
         watches: [(at(lock), watches)].into(),
@@ -223,6 +225,7 @@ pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
         data_length,
         ..Stat::default()
     };
+
     Record {
         stat,
         data: data.into(),

@@ -53,6 +53,7 @@ impl TestTree {
         {
             self.dir(parent.as_str());
         }
+
         self.zxid += 1;
         let stat = Stat {
             czxid: Zxid(self.zxid),
@@ -70,6 +71,7 @@ impl TestTree {
             readable: true,
         };
         assert_eq!(self.tree.put(&path, record), PutResult::Created, "{path}");
+
         self.count_child(&path, 1);
     }
 

@@ -22,6 +22,7 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
         seed = seed
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
+
         let at = usize::try_from(seed >> 33).unwrap() % unread.len();
         match unread.swap_remove(at) {
             ScanRequest::Znode(slot) => {
@@ -49,6 +50,7 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
         }
     }
     assert_eq!(builder.count(), tree.len());
+
     builder.finish()
 }
 
@@ -94,9 +96,11 @@ fn large_directory_is_mostly_shared() {
     for n in 0..5_000 {
         before.put(&path(n), zooscope_model::Record::default());
     }
+
     let mut after = copy_of(&before);
     after.remove(&path(17));
     after.put(&path(5_000), zooscope_model::Record::default());
+
     let built = read(&before, &after, 7);
     let shared = (0..5_000).filter(|n| {
         let old = before.get(&path(*n));

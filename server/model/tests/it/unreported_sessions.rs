@@ -95,6 +95,7 @@ fn holder_check_needs_only_the_holders_server() {
             None,
         )
     };
+
     assert!(is_unchecked(&without(1), &first));
     assert!(codes(&evict(&without(1), 1).unwrap().warnings).contains(&"holder_unchecked"));
     assert!(!is_unchecked(&without(3), &first));
@@ -154,10 +155,12 @@ fn unreported_member_does_not_prove_a_lock() {
     let second = "/workers/b0000000002";
     zk.ephemeral(first, 1);
     zk.ephemeral(second, 2);
+
     let is_lock = |zxid| {
         let now = with_limited_reports(&zk.revision(), "/workers", &[(first, &[2])], 1, zxid);
         views::lock(&now, &at("/workers"), 9).is_some()
     };
+
     assert_eq!(
         (is_lock(None), is_lock(Some(stat(&zk, second).czxid))),
         (false, true)
@@ -169,6 +172,7 @@ fn old_report_does_not_prove_a_disconnect() {
     let (zk, [first, ..]) = contenders();
     let now = zk.revision();
     let created = stat(&zk, &first).ctime;
+
     let is_disconnected = |reported_ms: i64, now_ms: i64| {
         let client = ClientInfo {
             connected: Some(false),
@@ -183,13 +187,16 @@ fn old_report_does_not_prove_a_disconnect() {
                 .contains("no connection"),
             is_found
         );
+
         is_found
     };
+
     assert!(is_disconnected(1_000, 5_000));
     assert!(
         !is_disconnected(-1_000, 5_000),
         "the report is older than the znode"
     );
+
     assert!(
         !is_disconnected(1_000, 30_000),
         "the client may have reconnected"

@@ -65,20 +65,24 @@ fn waiters_are_listed_and_counted() {
     let mut zk = TestTree::default();
     zk.kazoo("/l/a", &[1, 2, 3]);
     zk.kazoo("/l/b", &[2]);
+
     let revision = zk.revision();
     let locks: Vec<&str> = views::contended_locks(&revision)
         .map(ZnodePath::as_str)
         .collect();
     assert_eq!(locks, ["/l/a"]);
+
     let waiting = |lock| {
         views::waiting_sessions(&revision, &at(lock))
             .flatten()
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         (waiting("/l/a"), waiting("/l/b")),
         (vec![SessionId(2), SessionId(3)], Vec::new())
     );
+
     let statistics = views::statistics(&revision);
     let locks: Vec<_> = statistics.locks.into_iter().collect();
     assert_eq!(
@@ -97,6 +101,7 @@ fn lowest_number_holds_not_lowest_uuid() {
     let mut zk = TestTree::default();
     zk.create(&format!("/l/{}__lock__0000000000", hex(0xffff)), 1, b"A");
     zk.create(&format!("/l/{}__lock__0000000001", hex(0x1)), 2, b"B");
+
     let graph = views::waits(&zk.revision());
     assert_eq!(edges(&graph), [(2, 1, true, false)]);
     let root = &graph.sessions[0];
@@ -124,10 +129,12 @@ fn semaphore_with_one_free_holder_is_not_a_deadlock() {
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[4, 2, 3]);
     assert_eq!(deadlocks(&zk.revision()), [], "session 4 can continue");
+
     // One holder that can continue is enough, even if the waiter holds the lock.
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[1, 2]);
+
     assert_eq!(
         deadlocks(&zk.revision()),
         [],
@@ -140,6 +147,7 @@ fn semaphore_with_all_holders_stuck_is_deadlock() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[1, 2, 3]);
+
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock).len(), 2);
     assert!(
@@ -159,6 +167,7 @@ fn two_readers_both_hold() {
             session,
         );
     }
+
     zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000002", guid(7)), 3);
     let revision = zk.revision();
     assert_eq!(lock_at(&revision, "/l").held_by, 2);
@@ -178,15 +187,18 @@ fn readers_waiting_to_write_are_deadlocked() {
             session.into(),
         );
     }
+
     for session in [1, 2] {
         zk.ephemeral(
             &format!("/l/_c_{}-__WRIT__{:010}", guid(session + 9), session + 9),
             session.into(),
         );
     }
+
     let now = zk.revision();
     let [deadlock] = deadlocks(&now).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock), [1, 2]);
+
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
     let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9)
@@ -215,15 +227,18 @@ fn semaphore_with_free_lease_blocks_nobody() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 9], &[2]);
     zk.kazoo("/m", &[2, 1]);
+
     let full = zk.revision();
     assert_eq!(deadlocks(&full), [], "session 9 can return its lease");
     zk.delete(&zk.nth_child("/s", 1));
+
     let with_free_lease = zk.after(&full);
     assert_eq!(
         deadlocks(&with_free_lease),
         [],
         "session 2 is about to get the free lease"
     );
+
     zk.create("/s/11111111111111111111111111111111", 1, b"");
     assert_eq!(
         deadlocks(&zk.after(&with_free_lease)).len(),
@@ -237,10 +252,12 @@ fn deadlock_is_confirmed_after_one_second() {
     let mut zk = abba_deadlock();
     let first = zk.revision();
     assert!(!deadlocks(&first)[0].confirmed);
+
     zk.dir("/elsewhere");
     let after_millis = |millis: i64| zooscope_protocol::Timestamp(first.at.0 + millis);
     let second = first.next(zk.tree.clone(), first.info.clone(), after_millis(20));
     assert!(!deadlocks(&second)[0].confirmed, "it exists for 20 ms");
+
     zk.dir("/elsewhere/too");
     assert!(!deadlocks(&second.tick(after_millis(999)).unwrap())[0].confirmed);
     let third = second.next(zk.tree.clone(), first.info.clone(), after_millis(1_000));
@@ -273,9 +290,11 @@ fn pending_lease_waits_since_it_queued() {
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)), 1);
     zk.ephemeral(&format!("/s/locks/_c_{}-lock-0000000001", guid(2)), 2);
+
     let queued = zk.now();
     zk.advance(3_600);
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(4)), 2);
+
     let now = zk.revision();
     let lock = lock_at(&now, "/s");
     assert_eq!(
@@ -283,6 +302,7 @@ fn pending_lease_waits_since_it_queued() {
         (MemberState::Pending, Some(queued))
     );
     assert_eq!(views::waits(&now).edges[0].since, queued);
+
     let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9)
         .rows
         .remove(0);
@@ -296,6 +316,7 @@ fn curator_reader_holds_beside_its_own_writer() {
         zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000000", guid(1)), 1);
         zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000001", guid(2)), 2);
         zk.ephemeral(&format!("/l/_c_{}-__READ__{number:010}", guid(3)), 1);
+
         let now = zk.revision();
         let lock = lock_at(&now, "/l");
         (
@@ -327,6 +348,7 @@ fn deadlock_is_reported_with_victim() {
     let second = after_seconds(first, 1);
     let [deadlock] = deadlocks(&second).try_into().unwrap();
     assert!(deadlock.confirmed, "nothing changed for a second");
+
     let findings = views::findings(&second, Some("deadlock"), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
     assert_eq!(
@@ -334,6 +356,7 @@ fn deadlock_is_reported_with_victim() {
         FindingSubject::Sessions(vec![SessionId(1), SessionId(2)])
     );
     assert_contains(&findings.rows[0].sentence, "holds /l/a and waits for /l/b");
+
     let victim = deadlock.victim.unwrap();
     assert!(findings.rows[0].members.contains(&victim.member));
     assert!(findings.rows[0].sentence.contains(&victim.sentence));
@@ -344,6 +367,7 @@ fn deadlock_of_new_znodes_is_new() {
     let mut zk = abba_deadlock();
     let first = zk.revision();
     assert_eq!(deadlocks(&first).len(), 1);
+
     zk.delete(&zk.nth_child("/l/b", 1));
     zk.ephemeral(&format!("/l/b/{}__lock__0000000009", hex(99)), 1);
     let second = zk.after(&first);
@@ -360,10 +384,12 @@ fn victim_blocks_the_fewest_waiters() {
     let mut zk = abba_deadlock();
     zk.ephemeral(&format!("/l/a/{}__lock__0000000002", hex(70)), 3);
     zk.ephemeral(&format!("/l/a/{}__lock__0000000003", hex(71)), 4);
+
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     let victim = deadlock.victim.unwrap();
     assert_eq!((victim.session, victim.behind), (SessionId(2), 1));
     assert_eq!(victim.lock, at("/l/b"));
+
     assert!(
         victim.sentence.starts_with("Release /l/b, held by"),
         "{}",
@@ -402,6 +428,7 @@ fn blocked_contenders_are_counted_transitively() {
     zk.kazoo("/l/b", &[3, 4, 5]);
     zk.kazoo("/l/c", &[5, 6]);
     zk.kazoo("/l/d", &[7, 8]);
+
     let revision = zk.revision();
     // `a` blocks 2 and 3. Session 3 blocks 4 and 5 at `b`, and session 5 blocks 6 at `c`.
     let lock = |path: &str| views::lock(&revision, &at(path), 1).unwrap();
@@ -414,6 +441,7 @@ fn blocked_contenders_are_counted_transitively() {
         [1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)),
         [5, 4, 3, 2, 1, 0]
     );
+
     let order = views::lock_paths(&revision, "", LockSort::Blocked);
     assert_eq!(order, ["/l/a", "/l/b", "/l/c", "/l/d"].map(at));
     let graph = views::waits(&revision);
@@ -422,6 +450,7 @@ fn blocked_contenders_are_counted_transitively() {
         SessionId(1),
         "the session that blocks the most is first"
     );
+
     let roots: Vec<i64> = graph
         .sessions
         .iter()
@@ -430,6 +459,7 @@ fn blocked_contenders_are_counted_transitively() {
         .collect();
     assert_eq!(roots, [1, 7]);
     assert_eq!(views::overview(&revision).top_locks[0].path, at("/l/a"));
+
     // A waiter has one edge, to its predecessor.
     assert!(
         edges(&graph).contains(&(3, 2, false, false))
@@ -443,6 +473,7 @@ fn contender_blocked_in_two_ways_counts_once() {
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[1, 2]);
     zk.kazoo("/l/c", &[2, 3]);
+
     let revision = zk.revision();
     assert_eq!(
         behind(&revision, 1),
@@ -470,6 +501,7 @@ fn session_shows_locks_client_and_ephemerals() {
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[2, 3]);
     zk.create("/party/member", 2, b"x");
+
     let client = zooscope_protocol::ClientInfo {
         client: Some("10.0.0.9:4711".to_owned()),
         ..Default::default()
@@ -499,6 +531,7 @@ fn session_shows_locks_client_and_ephemerals() {
         detail.holds[0].member.client.as_deref(),
         Some("10.0.0.9:4711")
     );
+
     let lock = lock_at(&revision, "/l/b");
     assert_eq!(lock.holders[0].client.as_deref(), Some("10.0.0.9:4711"));
 
@@ -510,6 +543,7 @@ fn session_shows_locks_client_and_ephemerals() {
             .map(|row| row.session.0)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(ids(""), [1, 2, 3], "those that block the most first");
     assert_eq!(
         (ids("10.0.0.9"), ids("/L/B"), ids("0x0000000000000003")),
@@ -525,6 +559,7 @@ fn pending_lease_and_its_waiter_count_once() {
     let lock = views::lock(&recorded.revision, path, 99).unwrap();
     let pending = lock.waiters[0].clone();
     assert_eq!(pending.state, MemberState::Pending);
+
     let detail = views::session(&recorded.revision, pending.session.unwrap());
     let waits: Vec<_> = detail
         .waits
@@ -535,6 +570,7 @@ fn pending_lease_and_its_waiter_count_once() {
         waits.iter().filter(|path| ***path == pending.path).count(),
         1
     );
+
     let queued = lock
         .waiters
         .iter()
@@ -550,12 +586,14 @@ fn wait_analysis_handles_ten_thousand_locks() {
         // Each session holds one lock and waits for the next one.
         zk.kazoo(&format!("/chain/{lock:05}"), &[lock + 2, lock + 1]);
     }
+
     for lock in 0..5_000 {
         zk.kazoo(
             &format!("/single/{lock:05}"),
             &[100_000 + lock, 200_000 + lock],
         );
     }
+
     let sessions: Vec<i64> = (300_000..305_001).collect();
     zk.kazoo("/crowd", &sessions);
     let revision = zk.revision();
@@ -589,11 +627,13 @@ fn deadlock_of_ten_thousand_sessions_is_found() {
             &[lock + 1, (lock + 1) % 10_000 + 1],
         );
     }
+
     let revision = zk.revision();
     let start = Instant::now();
     let [deadlock] = deadlocks(&revision).try_into().unwrap();
     assert_eq!(deadlock.members.len(), 10_000);
     assert!(deadlock.victim.is_some());
+
     assert!(
         start.elapsed() < Duration::from_secs(3),
         "{:?}",

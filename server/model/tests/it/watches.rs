@@ -20,6 +20,7 @@ fn waiter_without_watch_never_wakes() {
     let second = zk.nth_child("/l", 1);
     let healthy: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
+
     let silent: Watches<'_> = &[(&first, &[2])];
     let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
     assert_eq!(
@@ -32,6 +33,7 @@ fn waiter_without_watch_never_wakes() {
         [],
         "one report is not enough"
     );
+
     let [first, second] = [2, 5].map(|seconds| incomplete(watches(&now, "/l", seconds, silent)));
     assert_eq!(
         findings(&with_report(&with_report(&now, first), second)),
@@ -50,6 +52,7 @@ fn declared_lock_has_no_silent_waiters() {
         DeclaredKind::Mutex,
         r".*__(?<sequence>\d{10})",
     );
+
     let now = zk.revision();
     let declared = now.with_declarations(declarations([ours]), now.at);
     let silent = zk.nth_child("/l", 0);
@@ -64,6 +67,7 @@ fn waiter_of_deleted_predecessor_is_reported() {
     zk.kazoo("/l", &[1, 2]);
     let deleted = format!("/l/{}__lock__0000000000", hex(4_711));
     let now = with_same_reports(&zk.revision(), "/l", &[(&deleted, &[2])]);
+
     assert!(
         expect_finding(&now, "predecessor_gone")
             .sentence
@@ -78,6 +82,7 @@ fn reader_that_watches_later_writer_is_reported() {
     zk.ephemeral(&name("lock", 0), 1);
     zk.ephemeral(&name("rlock", 1), 2);
     zk.ephemeral(&name("lock", 2), 3);
+
     let now = zk.revision();
     let writer = name("lock", 0);
     let reader = name("rlock", 1);
@@ -90,6 +95,7 @@ fn reader_that_watches_later_writer_is_reported() {
         )),
         []
     );
+
     let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
     assert!(
         expect_finding(&stuck, "watches_later")
@@ -121,6 +127,7 @@ fn many_watches_of_one_znode_are_reported() {
     let mut zk = TestTree::default();
     let sessions: Vec<i64> = (1..=40).collect();
     zk.kazoo("/l", &sessions);
+
     let now = zk.revision();
     let first = zk.nth_child("/l", 0);
     let herd = |count: usize| {
@@ -140,16 +147,19 @@ fn predecessor_that_just_left_is_not_a_problem() {
     let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
     let now = with_same_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
     assert_eq!(findings(&now), []);
+
     // Session 2 times out. Session 3 wakes and watches the first contender.
     zk.delete(&second);
     let after = zk.after(&now);
     assert_eq!(findings(&after), []);
+
     // One late report is not enough, and the next one shows the new watch of session 3.
     let late = after.with_session_report(
         Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])),
         after.at,
     );
     assert_eq!(findings(&late), []);
+
     let next = late.with_session_report(
         Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])),
         late.at,
@@ -167,6 +177,7 @@ fn curator_reader_after_released_writer_is_not_a_problem() {
     zk.ephemeral(&writer, 1);
     zk.ephemeral(&next, 2);
     zk.ephemeral(&reader, 3);
+
     let now = with_same_reports(&zk.revision(), "/l", &[(&writer, &[2, 3])]);
     assert_eq!(findings(&now), []);
     zk.delete(&writer);
@@ -183,6 +194,7 @@ fn repeated_report_counts_once() {
         .with_session_report(first.clone(), first.at)
         .with_session_report(first.clone(), first.at);
     assert_eq!(find(&once, "never_wakes"), None);
+
     let both = once.with_session_report(second.clone(), second.at);
     let repeated = both.with_session_report(second.clone(), second.at);
     let finding = expect_finding(&repeated, "never_wakes");
@@ -222,6 +234,7 @@ fn observers_of_elections_are_not_phantoms() {
         )),
         []
     );
+
     let mut zk = TestTree::default();
     zk.dir("/hbase/hbaseid");
     zk.ephemeral("/hbase/rs/h,1,2", 1);
@@ -233,11 +246,13 @@ fn observers_of_elections_are_not_phantoms() {
         )),
         []
     );
+
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 2], &[3, 4]);
     let lease = zk.nth_child("/s", 0);
     let first = zk.nth_child("/s-__lock__", 0);
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
+
     assert!(
         expect_finding(&now, "phantom_waiter")
             .sentence

@@ -96,6 +96,7 @@ fn set_data_checks_version_and_content() {
     else {
         panic!("{:?}", plan.steps)
     };
+
     assert_eq!(path, &at("/app/config"));
     assert!(plan.warnings.is_empty() && !plan.always_needs_confirmation());
     assert!(has(
@@ -111,6 +112,7 @@ fn set_data_checks_version_and_content() {
             .is_empty(),
         "it was not JSON"
     );
+
     let nested = "[".repeat(1_000_000);
     assert!(has(
         &set_data(&revision, "/app/config", nested.as_bytes())
@@ -122,11 +124,13 @@ fn set_data_checks_version_and_content() {
         set_data(&revision, "/app/config", br#"{"size": 1}"#),
         Err(RefusalCode::SameData)
     );
+
     let large = vec![0; SetData::MAX_DATA + 1];
     assert_eq!(
         set_data(&revision, "/app/config", &large),
         Err(RefusalCode::DataTooLarge)
     );
+
     let target = Target {
         version: 1,
         ..target(&revision, "/app/config")
@@ -150,6 +154,7 @@ fn set_data_checks_version_and_content() {
         .iter()
         .find(|effect| effect.code == "watchers")
         .unwrap();
+
     assert!(
         watchers.sentence.starts_with("At least 2 clients"),
         "{}",
@@ -173,17 +178,20 @@ fn members_and_system_znodes_refuse_changes() {
             Err(RefusalCode::NotAllowed),
             "{path}"
         );
+
         assert_eq!(
             delete_tree(&revision, path),
             Err(RefusalCode::NotAllowed),
             "{path}"
         );
     }
+
     assert_eq!(delete(&revision, &contender), Err(RefusalCode::NotAllowed));
     assert!(
         delete(&revision, "/app/queue/entry-100-0000000000").is_ok(),
         "items have this action, too"
     );
+
     for path in [
         "/zookeeper/x",
         "/zooscope/ops/x",
@@ -196,6 +204,7 @@ fn members_and_system_znodes_refuse_changes() {
             "{path}"
         );
     }
+
     assert!(has(
         &set_data(&revision, "/app/lock", b"x").unwrap().warnings,
         "used_by_clients"
@@ -226,6 +235,7 @@ fn delete_promises_undo_only_if_restore_works() {
             "{path}"
         );
         assert_eq!(has(&plan.warnings, "no_undo"), !can_be_restored, "{path}");
+
         let restored = restore(
             &app().revision(),
             Restoration::Recreate,
@@ -280,6 +290,7 @@ fn create_adds_missing_parents() {
             .warnings,
         "ttl_support"
     ));
+
     for ttl in [0, CreateMode::MAX_TTL_MS + 1] {
         assert_eq!(
             create(&revision, "/app/x", CreateMode::Ttl(ttl)),
@@ -300,6 +311,7 @@ fn subtree_is_deleted_deepest_first() {
             .expected,
         "db"
     );
+
     let plan = delete_tree(&revision, "/app/config").unwrap();
     let deleted: Vec<_> = plan.steps.iter().filter_map(Step::deletes).collect();
     assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
@@ -307,6 +319,7 @@ fn subtree_is_deleted_deepest_first() {
         (plan.identities[0].path.as_str(), &*plan.confirm.expected),
         ("/app/config", "2")
     );
+
     let ephemerals = delete_tree(&revision, "/app/live")
         .unwrap()
         .warnings
@@ -330,6 +343,7 @@ fn subtree_with_lock_in_use_is_refused() {
         Err(RefusalCode::NotAllowed),
         "the lock is held"
     );
+
     for name in revision
         .tree
         .get(&at("/app/lock"))
@@ -339,11 +353,13 @@ fn subtree_with_lock_in_use_is_refused() {
     {
         tree.delete(&format!("/app/lock/{name}"));
     }
+
     let idle = tree.after(&revision);
     assert!(has(
         &delete_tree(&idle, "/app").unwrap().warnings,
         "contains_recipes"
     ));
+
     tree.dir("/app/jobs/entries/entry-100-0000000000");
     tree.ephemeral("/app/jobs/taken/entry-100-0000000000", 9);
     assert_eq!(
@@ -359,9 +375,11 @@ fn large_subtree_needs_a_bulk_job() {
     for number in 0..TreeLimit::TRANSACTION.znodes - 1 {
         tree.dir(&format!("/many/{number}"));
     }
+
     let revision = tree.revision();
     assert_eq!(delete_tree(&revision, "/many").unwrap().steps.len(), 1_000);
     tree.dir("/many/more");
+
     let larger = tree.after(&revision);
     assert_eq!(delete_tree(&larger, "/many"), Err(RefusalCode::UseBulk));
     let deletable = deletable_tree(&larger, &target(&larger, "/many"), TreeLimit::BULK).unwrap();
@@ -374,6 +392,7 @@ fn large_subtree_needs_a_bulk_job() {
     ];
     let part = Action::Batch(Batch { actions });
     assert_eq!(try_plan(&larger, &part), Err(RefusalCode::NotEmpty));
+
     assert_eq!(
         zooscope_model::plan_tree_part(&larger, "demo", &part)
             .unwrap()
@@ -387,6 +406,7 @@ fn large_subtree_needs_a_bulk_job() {
 fn restore_refuses_to_overwrite_changes() {
     let revision = app().revision();
     let czxid = target(&revision, "/app/config").czxid;
+
     // The saved znode had the version before the action.
     let plan = restore(
         &revision,
@@ -400,6 +420,7 @@ fn restore_refuses_to_overwrite_changes() {
         Restoration::SetData,
         "it can be undone, too"
     );
+
     for changed in [
         saved("/app/config", czxid, 0),
         saved("/app/config", Zxid(99), -1),
@@ -410,10 +431,12 @@ fn restore_refuses_to_overwrite_changes() {
             Err(RefusalCode::Changed)
         );
     }
+
     let deleted = [saved("/app/old/a", czxid, 0), saved("/app/old", czxid, 0)];
     let plan = restore(&revision, Restoration::Recreate, &deleted).unwrap();
     let created: Vec<_> = plan.steps.iter().filter_map(Step::creates).collect();
     assert_eq!(created, [&at("/app/old"), &at("/app/old/a")]);
+
     assert_eq!(
         restore(&revision, Restoration::Recreate, &deleted[..1]),
         Err(RefusalCode::NotAllowed)

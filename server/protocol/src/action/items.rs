@@ -194,25 +194,30 @@ mod tests {
         let Action::Requeue(requeue) = serde_json::from_str(plain).unwrap() else {
             panic!("a requeue")
         };
+
         assert_eq!(
             (requeue.to, requeue.priority, requeue.not_before),
             (QueueEnd::Tail, None, None)
         );
+
         let all = r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"session":null,"to":"head","priority":-3,
             "not_before":"2026-01-31T12:00:00.000Z"}"#;
         let Action::Requeue(requeue) = serde_json::from_str(all).unwrap() else {
             panic!("a requeue")
         };
+
         assert_eq!((requeue.to, requeue.priority), (QueueEnd::Head, Some(-3)));
         assert_eq!(
             requeue.not_before.and_then(Due::time),
             Some(Timestamp(1_769_860_800_000))
         );
+
         let again = serde_json::to_string(&Action::Requeue(requeue.clone())).unwrap();
         assert_eq!(
             serde_json::from_str::<Action>(&again).unwrap(),
             Action::Requeue(requeue)
         );
+
         for wrong in [
             r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"to":"middle"}"#,
             r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"force":true}"#,

@@ -105,6 +105,7 @@ mod tests {
             let action: Action = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&action).unwrap(), text);
         }
+
         for wrong in [
             r#"{"type":"create","path":"/a","mode":"ephemeral"}"#,
             r#"{"type":"create","path":"a"}"#,

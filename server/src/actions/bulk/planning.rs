@@ -72,6 +72,7 @@ impl ActionContext {
         let sample = Action::Batch(Batch {
             actions: vec![sample],
         });
+
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
         self.check_selection(&Permission::for_action(&sample), &request.select)?;
         let revision = self.live_revision(&sample).await?;
@@ -83,6 +84,7 @@ impl ActionContext {
             }
             _ => context.plan_items(&revision, &request),
         });
+
         planning.await.unwrap_or_else(|error| {
             tracing::error!(%error, "the planning of a bulk job crashed");
             Err(Refusal::new(
@@ -102,11 +104,13 @@ impl ActionContext {
         let (mut subject, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
         let mut affected_paths = BTreeSet::new();
         let mut requirements = Requirements::default();
+
         for target in targets {
             let path = target.path.clone();
             let Some(item) = action.for_item(target) else {
                 continue;
             };
+
             match self.plan_item(revision, &item) {
                 Ok((action, plan, required)) => {
                     affected_paths.extend(permission::affected_paths(&plan));
@@ -123,6 +127,7 @@ impl ActionContext {
                 Err(Refusal { code, detail }) => refused.push(ExcludedZnode { path, code, detail }),
             }
         }
+
         let Some(subject) = subject else {
             return Err(match refused.first() {
                 Some(ExcludedZnode { path, code, detail }) => Refusal::new(
@@ -135,6 +140,7 @@ impl ActionContext {
                 ),
             });
         };
+
         Ok(self.new_job(JobDraft {
             effects: vec![effect(&action)],
             action,
@@ -159,10 +165,12 @@ impl ActionContext {
         else {
             return Ok(BTreeMap::new());
         };
+
         self.check_acl_version(&tree.path, *acl_version).await?;
         let Some(session) = self.mirror.session() else {
             return Ok(BTreeMap::new());
         };
+
         let znodes = revision.tree.subtree(&tree.path).take(SetAcl::MAX_ZNODES);
         let paths: Vec<ZnodePath> = znodes.map(|(path, _)| path).collect();
         let stats = pipelined(paths.iter().map(|path| session.stat(path)).collect());
@@ -188,6 +196,7 @@ impl ActionContext {
                 Permission::Delete,
             ),
         };
+
         let principal = &self.principal;
         let cluster = self.name();
         let permissions = BTreeSet::from([permission]);
@@ -196,6 +205,7 @@ impl ActionContext {
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(principal, &permissions, &affected_paths, cluster)?;
         authorizer.check_hands_off(principal, &permissions, znodes(), cluster, &tree.warnings)?;
+
         let item = |(path, znode): &(ZnodePath, &Znode)| {
             let Stat {
                 czxid,
@@ -226,6 +236,7 @@ impl ActionContext {
             let bytes = usize::try_from(data_length).unwrap_or(0) + path.as_str().len();
             Some(BulkItem { action, bytes })
         };
+
         Ok(self.new_job(JobDraft {
             batching: Batching::Subtree,
             subject: target.path.clone(),
@@ -245,26 +256,31 @@ impl ActionContext {
         let authorizer = &self.app.authorizer;
         let permissions = BTreeSet::from([Permission::Restore]);
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
+
         let mut transactions = self.app.audit.job_transactions(job).await?;
         transactions.retain(|entry| entry.cluster == self.name());
         let paths = transactions
             .iter()
             .filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
         let subject = paths.fold(None, |subject, path| Some(common_ancestor(subject, path)));
+
         let subject = subject.ok_or_else(|| {
             let detail =
                 "the audit log has no bulk job with this digest in this cluster that can be restored";
             Refusal::new(RefusalCode::NothingKept, detail)
         })?;
+
         let affected_paths = std::iter::once(subject.clone())
             .chain(subject.parent())
             .collect();
         let requirements =
             authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
+
         let item = |AuditEntry { audit_id, .. }| BulkItem {
             action: Action::Restore(Restore { audit_id }),
             bytes: 0,
         };
+
         Ok(self.new_job(JobDraft {
             action: BulkAction::Restore {},
             batching: Batching::Single,
@@ -292,9 +308,11 @@ impl ActionContext {
             Batching::Subtree => "znodes",
             Batching::Single => "transactions",
         };
+
         let count = to_u32(items.len());
         let refused_count = to_u32(refused.len());
         refused.truncate(MAX_REFUSED_LISTED);
+
         let batches = batching.batch_count(&items);
         let transactions = if batches == 1 {
             "one transaction".to_owned()
@@ -308,6 +326,7 @@ impl ActionContext {
                 format!("This takes at least {transactions}. Changed {unit} are skipped."),
             ),
         });
+
         let digest = plan_digest((self.name(), &self.principal.subject), &action, &items);
         action.remove_password_hashes();
         let plan = BulkPlan {
@@ -325,6 +344,7 @@ impl ActionContext {
                 expected: count.to_string(),
             },
         };
+
         BulkJob {
             cluster: self.name().to_owned(),
             owner: self.principal.subject.clone(),
@@ -364,6 +384,7 @@ impl ActionContext {
                 .check(&self.principal, permissions, &paths, self.name())
                 .map(drop)
         };
+
         match selection {
             Selection::Queue(filter) => check(&filter.queue),
             Selection::Tree(SelectedTree { tree }) => check(&tree.path),
@@ -423,6 +444,7 @@ fn select_targets(
                     format!("there is no known queue at `{}`", filter.queue),
                 )
             })?;
+
             let is_selected =
                 |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
             items
@@ -434,6 +456,7 @@ fn select_targets(
         }
         Selection::Tree(_) | Selection::Job(_) => Vec::new(),
     };
+
     if targets.len() > max_items {
         let detail = format!(
             "a bulk job can have at most {max_items} items; select fewer, or raise `limits.bulk_items` in the configuration"
@@ -454,6 +477,7 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
     let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else {
         return true;
     };
+
     let text = text.to_lowercase();
     let contains = |field: &str| field.to_lowercase().contains(&text);
     let is_in_origin = || {
@@ -503,6 +527,7 @@ impl Batching {
         };
         let mut total = 0;
         let mut directory = None;
+
         let fitting = items
             .take(self.max_items())
             .take_while(|BulkItem { action, bytes }| {
@@ -617,6 +642,7 @@ mod tests {
                 .collect();
             Batching::Items.next_batch(items.iter())
         };
+
         assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
         assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
         assert_eq!(
@@ -630,6 +656,7 @@ mod tests {
             "another queue is another batch"
         );
         assert_eq!(size(&[]), 1);
+
         let subtree: Vec<_> = (0..1_500)
             .map(|index| item(&format!("/a/{index}/b"), 1, 10))
             .collect();

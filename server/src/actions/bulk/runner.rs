@@ -73,12 +73,14 @@ impl BulkRun {
                     Some("the console was stopped".to_owned()),
                 );
             }
+
             let Some(revision) = self.live_revision().await else {
                 break (
                     BulkState::Broken,
                     Some("the cluster was not live for a minute".to_owned()),
                 );
             };
+
             let count = batching
                 .next_batch(queue.iter().copied())
                 .min(state.batch_limit);
@@ -91,6 +93,7 @@ impl BulkRun {
             {
                 break (BulkState::Broken, Some(reason));
             }
+
             let postponed = batch
                 .into_iter()
                 .rev()
@@ -109,6 +112,7 @@ impl BulkRun {
         if is_live(&revision) {
             return Some(revision);
         }
+
         let waiting = self.context.mirror.wait_for(LIVE_TIMEOUT, is_live);
         self.context
             .app
@@ -134,6 +138,7 @@ impl BulkRun {
             if batch.is_empty() {
                 return Ok(());
             }
+
             let plan = match batch.as_slice() {
                 [restore @ Action::Restore(_)] => self.context.make_plan(&revision, restore).await,
                 _ => self.plan(&revision, batch.clone()),
@@ -144,6 +149,7 @@ impl BulkRun {
                     return self.record_failure(state, self.paths_of(&batch), None, &refusal);
                 }
             };
+
             // Actions may have been frozen since the job started, or the role of the person may have changed.
             let checked = self
                 .context
@@ -153,6 +159,7 @@ impl BulkRun {
                 self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
                 return Err(refusal.detail);
             }
+
             state.attempts += 1;
             reach("batch").await;
             let mut execution = match self.execution(plan, state.attempts).await {
@@ -163,12 +170,14 @@ impl BulkRun {
             };
             let verdict = execution.execute(&self.context).await;
             let audit_id = &execution.entry.audit_id;
+
             match verdict {
                 Ok(Ok(commit)) => {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
                     self.paths_of(&batch)
                         .for_each(|path| self.add_committed(path, audit_id, &commit));
+
                     // Wait for the mirror, because a restore is planned on the result of the previous transaction.
                     if matches!(
                         self.job.plan.action,
@@ -179,6 +188,7 @@ impl BulkRun {
                         let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
                         self.context.app.stop.run_until_cancelled(waiting).await;
                     }
+
                     return Ok(());
                 }
                 Ok(Err(Failure::Refused { refusal, path })) => {
@@ -190,9 +200,11 @@ impl BulkRun {
                             &refusal,
                         );
                     };
+
                     if let Some(target) = batch.remove(index).target() {
                         self.record_failure(state, [&target.path], Some(audit_id), &refusal)?;
                     }
+
                     state.batch_limit = (batch.len() / 2).max(1);
                     if batch.len() > state.batch_limit {
                         postponed.splice(0..0, batch.split_off(state.batch_limit));
@@ -211,6 +223,7 @@ impl BulkRun {
                             Some(audit_id),
                         ));
                     }
+
                     return Err("the outcome of a batch is unknown; see the audit log".to_owned());
                 }
                 // The audit log cannot be written, so the next batch would fail too.
@@ -239,6 +252,7 @@ impl BulkRun {
                 .authorizer
                 .transfer_permit(principal, &self.permit, paths)?,
         };
+
         let key = format!("{}/{attempt}", self.request.idempotency_key);
         let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
         let audit_id = operation_id(self.context.name(), &digests, &key);
@@ -261,6 +275,7 @@ impl BulkRun {
         if touches.is_empty() {
             return None;
         }
+
         // Steps after the failed one were not executed, so this can time out.
         let is_mirrored = |revision: &Revision| {
             touches.iter().all(|(path, version)| {
@@ -270,6 +285,7 @@ impl BulkRun {
                     .is_none_or(|znode| znode.stat().version != *version)
             })
         };
+
         Some(
             self.context
                 .mirror
@@ -291,14 +307,17 @@ impl BulkRun {
             let Some(target) = action.target() else {
                 return true;
             };
+
             let planned = self.plan(revision, vec![action.clone()]);
             let is_unchanged = planned.is_ok();
+
             match planned {
                 Ok(plan) => plans.push(plan),
                 Err(refusal) => changed.push((target.path.clone(), refusal)),
             }
             is_unchanged
         });
+
         if !plans.is_empty()
             && let Ok(session) = open_session(&self.context.cluster.config).await
         {
@@ -310,6 +329,7 @@ impl BulkRun {
                 changed.push((path, refusal));
             }
         }
+
         changed
     }
 
@@ -334,10 +354,12 @@ impl BulkRun {
         if refused_outcome(refusal.code) == BulkOutcome::Changed {
             return Ok(());
         }
+
         state.consecutive_failures += 1;
         if state.consecutive_failures < MAX_CONSECUTIVE_FAILURES {
             return Ok(());
         }
+
         Err(format!(
             "{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}",
             refusal.detail
@@ -351,6 +373,7 @@ impl BulkRun {
             Some((_, refusal)) => return self.add_refused(path, Some(audit_id), refusal),
             None => commit.warning.clone(),
         };
+
         let created = commit
             .created
             .iter()
@@ -367,6 +390,7 @@ impl BulkRun {
             Some(refusal.detail.clone()),
             audit_id,
         );
+
         self.job.add_result(BulkResult {
             code: Some(refusal.code),
             ..result
@@ -409,6 +433,7 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
         };
         Some((znode.path.clone(), refusal))
     });
+
     pipelined(checks.collect())
         .filter_map(std::future::ready)
         .collect()

@@ -14,6 +14,7 @@ fn settings(mode: AuthMode) -> Auth {
         approver: false,
         idle: None,
     };
+
     let users = BTreeMap::from([("ann".to_owned(), user("correct horse", Role::Operator))]);
     let expires = Timestamp(clock::now().0 + 60_000);
     let token = |name: &str, expires| Token {
@@ -21,10 +22,12 @@ fn settings(mode: AuthMode) -> Auth {
         role: Role::Viewer,
         expires,
     };
+
     let tokens = BTreeMap::from([
         (sha256(b"t0ken"), token("ci", expires)),
         (sha256(b"old"), token("old", Timestamp(1))),
     ]);
+
     Auth {
         mode,
         loopback_role: Role::Admin,
@@ -72,11 +75,13 @@ async fn password_login_starts_session() {
         sign_in("bob", "wrong").await.unwrap_err(),
         "the error reveals which names exist"
     );
+
     let ann = sign_in("ann", "correct horse").await.unwrap();
     assert_eq!(
         (ann.subject.as_str(), ann.role),
         ("local:ann", Role::Operator)
     );
+
     let id = authenticator.start_session(ann, "a browser").unwrap();
     let authenticate =
         |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
@@ -84,6 +89,7 @@ async fn password_login_starts_session() {
     let cookie = format!("other=1; {name}={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
     assert!(authenticator.is_valid(&ann));
+
     for invalid in [
         format!("{name}={id}0"),
         format!("__Host-{name}={id}"),
@@ -91,6 +97,7 @@ async fn password_login_starts_session() {
     ] {
         assert_eq!(authenticate(&[("cookie", &invalid)]), Ok(None), "{invalid}");
     }
+
     assert_eq!(authenticate(&[]), Ok(None));
     assert!(
         authenticate(&[("cookie", &cookie), ("authorization", "Bearer t0ken")]).is_err(),
@@ -103,12 +110,15 @@ async fn password_login_starts_session() {
 #[tokio::test]
 async fn login_time_does_not_reveal_user_names() {
     const TRIALS: usize = 15;
+
     let mut auth = settings(AuthMode::Static);
     let ann = auth.users["ann"].clone();
     auth.users
         .extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
+
     let authenticator = new_authenticator(auth);
     let mut times = [Vec::new(), Vec::new()];
+
     // Alternate, so that other load on the machine affects both equally.
     for number in 0..TRIALS {
         for (times, kind) in times.iter_mut().zip(["known", "unknown"]) {
@@ -121,6 +131,7 @@ async fn login_time_does_not_reveal_user_names() {
             times.push(start.elapsed().as_secs_f64());
         }
     }
+
     // Load only adds time, so the fastest trials are the closest to the work itself.
     let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
     assert!(
@@ -141,12 +152,14 @@ async fn role_change_ends_session() {
         .authenticate(&bearer, LOCALHOST)
         .unwrap()
         .unwrap();
+
     let mut auth = Auth::clone(&authenticator.auth());
     assert_eq!(authenticator.reload(&auth), Ok(0));
     assert!(
         authenticator.is_valid(&ann) && authenticator.is_valid(&program),
         "nothing changed"
     );
+
     auth.users.get_mut("ann").unwrap().role = Role::Viewer;
     auth.tokens
         .values_mut()
@@ -155,11 +168,13 @@ async fn role_change_ends_session() {
     assert_eq!(authenticator.reload(&auth), Ok(1));
     assert!(!authenticator.is_valid(&ann) && !authenticator.is_valid(&program));
     assert!(!authenticator.has_current_role(&ann) && !authenticator.has_current_role(&program));
+
     let ann = sign_in().await.unwrap();
     assert_eq!(ann.role, Role::Viewer);
     auth.users.clear();
     authenticator.reload(&auth).unwrap();
     assert!(sign_in().await.is_err());
+
     auth.mode = AuthMode::None;
     assert!(
         authenticator.reload(&auth).is_err(),
@@ -180,6 +195,7 @@ async fn reload_during_login_requires_new_login() {
         "the session does not exist yet"
     );
     assert_eq!(authenticator.start_session(ann, "a browser"), None);
+
     let ann = sign_in().await.unwrap();
     assert_eq!(authenticator.sessions.list_for(&ann), []);
     assert!(authenticator.start_session(ann, "a browser").is_some());
@@ -195,6 +211,7 @@ fn tokens_are_identified_by_hash_not_name() {
             .unwrap()
             .unwrap()
     };
+
     let mut auth = Auth::clone(&authenticator.auth());
     let token = auth.tokens[&sha256(b"t0ken")].clone();
     auth.tokens.insert(
@@ -205,10 +222,12 @@ fn tokens_are_identified_by_hash_not_name() {
         },
     );
     authenticator.reload(&auth).unwrap();
+
     let old = identify("t0ken");
     let new = identify("n3w");
     assert_eq!((old.role, new.role), (Role::Viewer, Role::Operator));
     assert!(authenticator.is_valid(&old) && authenticator.is_valid(&new));
+
     auth.tokens.remove(&sha256(b"t0ken"));
     auth.tokens.insert(sha256(b"n3wer"), token);
     authenticator.reload(&auth).unwrap();
@@ -223,6 +242,7 @@ fn proxy_principal_expires_and_ends_on_role_change() {
     let mut auth = settings(AuthMode::None);
     auth.mode = AuthMode::Proxy;
     auth.proxy = Some(proxy::tests::config());
+
     let authenticator = new_authenticator(auth.clone());
     let ann = Principal {
         mode: AuthMode::Proxy,
@@ -237,6 +257,7 @@ fn proxy_principal_expires_and_ends_on_role_change() {
         role_checked_at: long_ago,
         ..ann.clone()
     }));
+
     auth.proxy.as_mut().unwrap().roles = Default::default();
     assert_eq!(
         authenticator.reload(&auth),
@@ -244,6 +265,7 @@ fn proxy_principal_expires_and_ends_on_role_change() {
         "proxy users have no session"
     );
     assert!(!authenticator.is_valid(&ann));
+
     assert!(authenticator.is_valid(&Principal {
         role_checked_at: Instant::now(),
         ..ann.clone()
@@ -259,6 +281,7 @@ fn token_is_valid_until_it_expires() {
         authenticate("Bearer t0ken").unwrap().unwrap().subject,
         "token:ci"
     );
+
     for wrong in [
         "Bearer old",
         "Bearer t0ken2",

@@ -33,6 +33,7 @@ impl Provider {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Error::Token("too long".to_owned()));
         }
+
         self.check_rate()?;
         let token = Token::from_str(token).map_err(|_| Error::Token("malformed".to_owned()))?;
         let claims = self.verify_token(&token, reject_nonce).await?;
@@ -51,6 +52,7 @@ impl Provider {
             tokens.window_start = Some(Instant::now());
             tokens.tokens_in_window = 0;
         }
+
         tokens.tokens_in_window += 1;
         if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND {
             Err(Error::Busy)
@@ -70,6 +72,7 @@ impl Provider {
         if tokens.used.len() >= MAX_REMEMBERED_TOKENS {
             return Err(Error::Busy);
         }
+
         match tokens.used.insert(sha256(id.as_bytes()), Instant::now()) {
             None => Ok(()),
             Some(_) => Err(Error::Token("used before".to_owned())),
@@ -96,10 +99,12 @@ fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
     if !event.is_some_and(Value::is_object) {
         return Err(invalid("not a logout token"));
     }
+
     let age = clock::now().0 / 1_000 - claims.issue_time().timestamp();
     if !(-Provider::MAX_CLOCK_SKEW_SECONDS..=MAX_AGE_SECONDS).contains(&age) {
         return Err(invalid("expired"));
     }
+
     let id = additional
         .get("jti")
         .and_then(Value::as_str)

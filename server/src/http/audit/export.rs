@@ -56,6 +56,7 @@ impl Format {
         if self == Self::Csv {
             return csv(entries.iter().map(cells));
         }
+
         let mut bytes = Vec::new();
         for (index, entry) in entries.iter().enumerate() {
             if self == Self::Json {
@@ -65,12 +66,14 @@ impl Format {
                     b",\n"
                 });
             }
+
             // Writing an entry as JSON cannot fail.
             bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
             if self == Self::Ndjson {
                 bytes.push(b'\n');
             }
         }
+
         bytes
     }
 }
@@ -86,16 +89,19 @@ pub(in crate::http) async fn export(
             "an export contains all matching entries; leave out `after` and `limit`",
         ));
     }
+
     let format = query
         .format
         .ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
+
     // Read the first chunk before the response starts, to report an unreadable log as an error.
     let mut chunks = Box::pin(chunks(app, principal, filter, format));
     let first = chunks
         .try_next()
         .await
         .map_err(|error| read_error(&error))?;
+
     let rest = chunks.inspect_err(|error| {
         tracing::error!(error = %error_chain(error), "an export of the audit log was interrupted");
     });
@@ -105,6 +111,7 @@ pub(in crate::http) async fn export(
         .chars()
         .filter(char::is_ascii_alphanumeric)
         .collect();
+
     let (media_type, extension) = format.file_type();
     let headers = file_headers(media_type, &format!("zooscope-audit-{time}.{extension}"));
     Ok((headers, body).into_response())
@@ -124,15 +131,18 @@ fn chunks(
             let Some((filter, first)) = state else {
                 return Ok(None);
             };
+
             let mut page = app.audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
             page.items
                 .iter_mut()
                 .for_each(|entry| redact(&app, &principal, entry));
+
             let mut bytes = if first { format.header() } else { Vec::new() };
             bytes.extend(format.format_entries(&page.items, first));
             if page.next.is_none() && format == Format::Json {
                 bytes.extend(b"\n]\n");
             }
+
             let rest = page.next.map(|next| {
                 (
                     Filter {
@@ -151,6 +161,7 @@ fn cells(entry: &AuditEntry) -> [String; 21] {
     fn text(value: Option<impl ToString>) -> String {
         value.map(|value| value.to_string()).unwrap_or_default()
     }
+
     [
         entry.seq.to_string(),
         entry.at.to_string(),
@@ -237,6 +248,7 @@ mod tests {
             "a\r\n\"b\"".to_owned(),
             "-1".to_owned(),
         ]));
+
         assert_eq!(
             String::from_utf8(bytes).unwrap(),
             "\"'=1+1\",\"a\r\n\"\"b\"\"\",\"'-1\"\r\n"

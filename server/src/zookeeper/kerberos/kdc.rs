@@ -48,6 +48,7 @@ impl KerberosLogin {
         let request = |proof: Option<&[u8]>| {
             asn1::encode_kdc_req(PVNO, MSG_AS_REQ, TAG_AS_REQ, proof, &encoded_body)
         };
+
         let find_key = |cipher: i32| keys.iter().find(|key| key.cipher as i32 == cipher);
 
         let mut reply = self.send(&request(None)).await?;
@@ -65,6 +66,7 @@ impl KerberosLogin {
 
         let reply = self.decode_reply(&reply, TAG_AS_REP, &service)?;
         let key = find_key(reply.enc_part.etype).ok_or(LoginError::NoCommonCipher)?;
+
         // Without pre-authentication, this is the first use of the key.
         let secret = crypto::decrypt(
             key.cipher,
@@ -161,6 +163,7 @@ impl KerberosLogin {
                 Err(failure) => failures.push(failure),
             }
         }
+
         Err(LoginError::NoKdc(failures.join(", ")))
     }
 
@@ -242,6 +245,7 @@ fn checksum(key: &Key, body: &[u8]) -> Vec<u8> {
         Etype::Aes128CtsHmacSha256128 => 19,
         Etype::Aes256CtsHmacSha384192 => 20,
     };
+
     let usage = crypto::usage_constant(KEY_USAGE_TGS_REQ_CHECKSUM, CHECKSUM_KEY);
     let mut mac = crypto::hmac_for(
         key.cipher,

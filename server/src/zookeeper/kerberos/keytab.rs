@@ -22,9 +22,11 @@ pub(super) fn read_keys(path: &Path, name: &str, realm: &str) -> Result<Vec<Key>
 
     let is_own = |entry: &KeytabEntry| entry.principal == name && entry.realm == realm;
     let (mut own, others): (Vec<_>, Vec<_>) = keytab.entries.into_iter().partition(is_own);
+
     // The version has only 8 bits here, so the time of the export comes first.
     own.sort_by_key(|entry| Reverse((entry.etype as i32, entry.timestamp, entry.kvno)));
     own.dedup_by_key(|entry| entry.etype);
+
     let keys: Vec<Key> = own
         .into_iter()
         .filter_map(|entry| Key::new(entry.etype as i32, entry.key).ok())
@@ -62,5 +64,6 @@ fn without_holes(file: &[u8]) -> Zeroizing<Vec<u8>> {
         }
         rest = next;
     }
+
     compact
 }

@@ -19,6 +19,7 @@ pub(super) fn find_kdcs(realm: &str) -> Result<Vec<String>, String> {
             "`{files}` cannot be read or names no KDC for the realm {realm}, and DNS is not searched; write kdc = [\"HOST:88\"]"
         ));
     }
+
     Ok(kdcs)
 }
 
@@ -29,6 +30,7 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
 
     let text = fs::read_to_string(file).unwrap_or_default();
     let mut kdcs = Vec::new();
+
     // The section, and the names of the open braces.
     let mut position: Vec<&str> = Vec::new();
     for line in text
@@ -62,6 +64,7 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
             }
         }
     }
+
     kdcs
 }
 
@@ -104,6 +107,7 @@ mod tests {
         fs::create_dir(&directory).unwrap();
         fs::write(directory.join("site.conf"), realm_with("included")).unwrap();
         fs::write(directory.join("site.conf.old"), realm_with("backup")).unwrap();
+
         let text = "
             [logging]
               kdc = FILE:/var/log/kdc.log

@@ -99,6 +99,7 @@ impl Upstream {
 
         self.record_failure(&ConnectFailure::Silent);
         let response = self.request_session(&mut server, request).await?;
+
         // The server closes the connection after it has reported an expired session.
         if response.get(SESSION_ID).is_some_and(|id| id != [0; 8]) {
             sasl::log_in(&mut server, &exchange).await?;
@@ -157,6 +158,7 @@ impl Upstream {
         let Some(tls) = &self.tls else {
             return Ok(Either::Left(stream));
         };
+
         let name =
             ServerName::try_from(host.clone()).map_err(|_| ConnectFailure::InvalidServerName)?;
         tls.connect(name, stream)
@@ -210,6 +212,7 @@ async fn speaks_tls(server: &Server) -> bool {
     let Ok(stream) = TcpStream::connect((server.host.as_str(), server.port)).await else {
         return false;
     };
+
     let config = ClientConfig::builder()
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();

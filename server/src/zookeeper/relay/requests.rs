@@ -88,6 +88,7 @@ impl Fields<'_> {
     fn skip_arguments(&mut self, operation: i32) -> Option<()> {
         // The path.
         self.skip_buffer()?;
+
         match operation {
             CHECK | DELETE => {}
             SET_DATA => self.skip_buffer()?,

@@ -23,6 +23,7 @@ pub(super) async fn log_in(
     if proof.is_empty() {
         return Err(LoginError::NoSasl);
     }
+
     let last_token = exchange.finish(&proof)?;
 
     // The reply offers security layers, and the last token declines them all.

@@ -31,12 +31,14 @@ async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64
             tokio::spawn(serve(stream, misbehavior, counter.clone()));
         }
     });
+
     let options = ConnectOptions {
         connect,
         tls: None,
         credentials: None,
         max_reply_bytes: 4 * 1024 * 1024,
     };
+
     (
         SessionHandle::open(&options, Duration::from_secs(15))
             .await
@@ -80,6 +82,7 @@ async fn serve(
         &[0],
     ];
     stream.write_all(&with_length(&session.concat())).await?;
+
     loop {
         let request = read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
         let xid: [u8; 4] = request[..4].try_into().unwrap();
@@ -89,6 +92,7 @@ async fn serve(
             break;
         }
     }
+
     match misbehavior {
         Misbehavior::ReplyLength(length) => {
             stream.write_all(&length.to_be_bytes()).await?;
@@ -108,6 +112,7 @@ async fn serve(
         Misbehavior::Event(length) => stream.write_all(&event(length - 28)).await?,
     }
     while read_frame(&mut stream, MAX_REQUEST_BYTES).await.is_ok() {}
+
     Ok(())
 }
 
@@ -135,11 +140,13 @@ async fn invalid_reply_length_ends_the_connection() {
         let before = resident_kib();
         let _watch = session.watch().await.unwrap();
         wait_until_disconnected(&session).await;
+
         // Some of the data is in the socket buffers of the kernel.
         assert!(
             accepted.load(Ordering::Relaxed) < 16 * 1024 * 1024,
             "{length}"
         );
+
         let after = resident_kib();
         assert!(
             after < before + 48 * 1024,
@@ -151,21 +158,25 @@ async fn invalid_reply_length_ends_the_connection() {
 #[tokio::test]
 async fn unread_events_are_limited() {
     const EVENTS: u64 = 1_000_000;
+
     let (session, accepted) = open_session(Misbehavior::Events(EVENTS)).await;
     let before = resident_kib();
     let mut watch = session.watch().await.unwrap();
+
     // The client reconnects immediately, so its state may not show the lost connection. Wait until the relay accepts no more events.
     let mut forwarded = 0;
     while forwarded == 0 || forwarded != accepted.load(Ordering::Relaxed) {
         forwarded = accepted.load(Ordering::Relaxed);
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
+
     assert!(forwarded < EVENTS, "the relay accepted all events");
     assert!(
         resident_kib() < before + 64 * 1024,
         "{before} KiB before, {} KiB after",
         resident_kib()
     );
+
     // The client receives the forwarded events, then the loss of the connection.
     let mut received = 0;
     while let WatchEvent::Znode { .. } = watch.next().await {
@@ -188,6 +199,7 @@ async fn oversized_event_ends_the_connection() {
 #[tokio::test]
 async fn read_events_are_not_delayed() {
     const EVENTS: u64 = 200_000;
+
     let (session, _) = open_session(Misbehavior::Events(EVENTS)).await;
     let mut watch = session.watch().await.unwrap();
     for number in 0..EVENTS {
@@ -196,6 +208,7 @@ async fn read_events_are_not_delayed() {
             "{number}"
         );
     }
+
     assert_eq!(session.connection_state(), ConnectionState::Connected);
 }
 
@@ -204,6 +217,7 @@ async fn dropped_session_closes_its_port() {
     let (session, _) = open_session(Misbehavior::Events(0)).await;
     let address = session.relay.addresses[0];
     drop(session);
+
     let start = Instant::now();
     while TcpStream::connect(address).await.is_ok() {
         assert!(

@@ -22,6 +22,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         if is_deleted.get() {
             return Some((text::DELETED_MEANWHILE.to_owned(), text::COPY_UNSAVED));
         }
+
         let merge = editor.merge.read();
         let original = editor.original.read();
         let current = editor.current.read();
@@ -30,6 +31,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
             .regions
             .iter()
             .any(|region| region.merged().is_none());
+
         let original = original.as_ref()?.stat;
         let current = current.as_ref()?.stat;
         let title = if original.czxid == current.czxid {
@@ -41,6 +43,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         } else {
             text::RECREATED_MEANWHILE.to_owned()
         };
+
         Some((
             title,
             if has_conflict {
@@ -50,6 +53,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
             },
         ))
     });
+
     dynamic(move || {
         let (title, body) = texts.get()?;
         Some(problem_banner(
@@ -67,12 +71,14 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
         let merge = editor.merge.read();
         let regions = &merge.as_ref()?.regions;
         let mut numbers = [1; 3];
+
         let row = |(index, region): (usize, &MergeRegion)| {
             if region.is_unchanged() {
                 let is_first = index == 0;
                 let is_last = index + 1 == regions.len();
                 return unchanged_rows(&region.original.lines, &mut numbers, is_first, is_last);
             }
+
             let lines =
                 [&region.original, &region.theirs, &region.yours].map(|version| &version.lines[..]);
             let has_conflict = region.merged().is_none();
@@ -80,6 +86,7 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
             view! { {merge_row(if has_conflict { "conflict" } else { "" }, lines, &mut numbers)} {choice} }
                 .into_any()
         };
+
         let rows = regions.iter().enumerate().map(row).collect_view();
         Some(view! {
             <div class="merge" role="group" aria-label="Versions" tabindex="0" data-testid="merge">
@@ -94,6 +101,7 @@ fn merge_head(editor: Editor) -> impl IntoView {
     let original = stat(&editor.original.read());
     let current = stat(&editor.current.read());
     let title = |index: usize| view! { <span class="strong">{VERSIONS[index]}</span> };
+
     view! {
         <div class="merge-row merge-head soft">
             <div>{title(0)} " version " {original.version}</div>
@@ -115,6 +123,7 @@ fn unchanged_rows(
     numbers
         .iter_mut()
         .for_each(|number| *number += folded.len());
+
     let end = merge_row("", [&lines[folded.end..]; 3], numbers);
     let label = text::many(folded.len() as u64, "unchanged line", "unchanged lines");
     let note = (!folded.is_empty()).then(|| footnote(label));
@@ -130,6 +139,7 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize
         } else {
             ("diff-line", "")
         };
+
         let line = |text: &String| {
             numbers[index] += 1;
             diff_line(class, numbers[index] - 1, sign, text)
@@ -137,6 +147,7 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize
         let lines = versions[index].iter().map(line).collect_view();
         view! { <div data-version=VERSIONS[index]>{lines}</div> }
     };
+
     let is_same = versions.iter().all(|lines| *lines == versions[0]);
     view! { <div class=format!("merge-row mono {class}") class:same=is_same>{[0, 1, 2].map(cell).into_iter().collect_view()}</div> }
         .into_any()
@@ -149,6 +160,7 @@ fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>
             text: text.clone(),
         });
         let is_chosen = move || choice.with_value(|choice| choices.read().contains(choice));
+
         let choose = move |_| {
             let choice = choice.get_value();
             choices.update(|choices| {
@@ -156,6 +168,7 @@ fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>
                 choices.push(choice);
             });
         };
+
         view! {
             <label>
                 <input type="radio" name=format!("conflict-{index}") data-testid=testid prop:checked=is_chosen on:change=choose/>
@@ -163,6 +176,7 @@ fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>
             </label>
         }
     };
+
     view! {
         <div class="merge-row merge-choice" role="radiogroup" aria-label="Version of these lines">
             <span class="soft">"Both changed"</span>
