@@ -100,7 +100,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
 
     browser.click_selector(&format!("{first} .c-name")).await;
     browser
-        .wait_for_text("[data-testid=letter]", &items[0])
+        .wait_for_text("[data-testid=dead-letter-origin]", &items[0])
         .await;
 
     check_appearance(&browser, "letters").await;

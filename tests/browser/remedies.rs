@@ -14,9 +14,9 @@ use crate::helpers::{
     CHANGED, EXECUTE, PLAN_DIALOG, confirm_plan, open_screen, plan_text, session_suffix, tab_to,
 };
 
-const REVOKE: &str = "[data-testid=rung][data-deed=revoke]";
-const STOP: &str = "[data-testid=rung][data-deed=stop]";
-const RELEASE: &str = "[data-testid=rung][data-deed=release]";
+const REVOKE: &str = "[data-testid=remedy][data-kind=revoke]";
+const STOP: &str = "[data-testid=remedy][data-kind=stop]";
+const RELEASE: &str = "[data-testid=remedy][data-kind=release]";
 const GONE: &str = "[data-testid=plan-gone]";
 
 /// A server with an AdminServer, which reports watches.
@@ -63,7 +63,9 @@ async fn revocable_holder_releases_on_request() {
         .wait_for_attribute(REVOKE, "data-offered", "true")
         .await;
 
-    let remedies = browser.attributes("[data-testid=rung]", "data-deed").await;
+    let remedies = browser
+        .attributes("[data-testid=remedy]", "data-kind")
+        .await;
     assert_eq!(
         remedies,
         ["revoke", "stop", "release"],
@@ -113,7 +115,7 @@ async fn revocable_holder_releases_on_request() {
     let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
     browser
-        .click_selector(&format!("{RELEASE} [data-testid=rung-release-button]"))
+        .click_selector(&format!("{RELEASE} [data-testid=remedy-release-button]"))
         .await;
 
     let plan = plan_text(&browser).await;
@@ -127,7 +129,7 @@ async fn revocable_holder_releases_on_request() {
     confirm_plan(&browser, "nobody answers", "listens").await;
     assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
     browser.click("plan-close").await;
-    browser.wait_until_gone("[data-testid=ladders]").await;
+    browser.wait_until_gone("[data-testid=remedies]").await;
     zookeeper::wait_for_children(&observer, lock, 0).await;
     browser.close().await;
 }

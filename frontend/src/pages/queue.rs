@@ -507,7 +507,7 @@ fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
     let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
 
     view! {
-        <dl class="facts" data-testid="letter">
+        <dl class="facts" data-testid="dead-letter-origin">
             <dt>"Reason"</dt>
             <dd class="prose">{escape_invisible(&letter.reason)}</dd>
             <dt>"From"</dt>

@@ -41,7 +41,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     let content = move || {
         let lock = lock.clone();
         view! {
-            <section class="section" data-testid="ladders">
+            <section class="section" data-testid="remedies">
                 <header class="section-head"><h2>"Options, safest first"</h2></header>
                 {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
                 {dynamic(move || (without_remedies.get() > 0).then(|| footnote(text::holders_without_remedies(without_remedies.get()))))}
@@ -116,7 +116,7 @@ fn remedy_row(
         .then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
 
     view! {
-        <li class="remedy" class:refused=move || !offered.get() data-testid="rung" data-deed=json_name(&kind) data-offered=move || offered.get().to_string()>
+        <li class="remedy" class:refused=move || !offered.get() data-testid="remedy" data-kind=json_name(&kind) data-offered=move || offered.get().to_string()>
             <div class="remedy-text">
                 <p><span class="strong">{text::remedy_title(kind)}</span> " " {dynamic(not_offered_chip)}</p>
                 <p class="soft">{dynamic(move || reason.with(|reason| prose(&text::as_sentence(reason))))}</p>

@@ -122,7 +122,6 @@ pub struct LockBody {
     pub because: Option<String>,
     /// Remedies for the first 20 holders, sorted by path. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "ladders")]
     pub remedies: Option<Vec<HolderRemedies>>,
     /// Remedies for known causes of a stuck lock. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -237,7 +236,6 @@ pub struct PlanWithRequirements<P> {
     pub plan: P,
     /// The requirements for its execution.
     #[serde(default)]
-    #[serde(rename = "demands")]
     pub requirements: Requirements,
 }
 
@@ -271,7 +269,6 @@ pub struct Requirements {
 pub struct PermissionsBody {
     pub path: ZnodePath,
     /// All permissions, whether granted or not.
-    #[serde(rename = "deeds")]
     pub permissions: Vec<PermissionBody>,
 }
 
@@ -279,14 +276,12 @@ pub struct PermissionsBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionBody {
     /// Its name. For an action it is the `type`.
-    #[serde(rename = "deed")]
     pub permission: String,
     /// Whether the user has it.
     pub allowed: bool,
     /// Why the user does not have it, as a sentence.
     pub because: Option<String>,
     /// The requirements for its use.
-    #[serde(rename = "demands")]
     pub requirements: Requirements,
 }
 

@@ -102,7 +102,6 @@ pub struct AuditAction {
     /// Its entries, the oldest first.
     pub lines: Vec<AuditEntry>,
     /// The znodes that it deleted.
-    #[serde(rename = "images")]
     pub snapshots: Vec<AuditSnapshot>,
 }
 

@@ -29,7 +29,6 @@ pub enum Delta {
         waiters: RowChanges<Member>,
         /// How it was recognised.
         because: String,
-        #[serde(rename = "ladders")]
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
         cures: Vec<Remedy>,

@@ -91,7 +91,6 @@ pub struct Item {
     /// Its data version.
     pub version: i32,
     /// Where a dead letter came from, and why it was moved.
-    #[serde(rename = "letter")]
     pub dead_letter_origin: Option<DeadLetterOrigin>,
     /// Its age in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]

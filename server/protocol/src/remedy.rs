@@ -10,7 +10,6 @@ pub struct HolderRemedies {
     /// The path of the holder's znode.
     pub path: ZnodePath,
     /// The gentlest first: ask it to release, stop its client, release by force.
-    #[serde(rename = "rungs")]
     pub remedies: Vec<Remedy>,
 }
 
@@ -18,7 +17,6 @@ pub struct HolderRemedies {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Remedy {
-    #[serde(rename = "deed")]
     pub kind: RemedyKind,
     /// Whether it can be done.
     pub offered: bool,

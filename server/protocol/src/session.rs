@@ -11,7 +11,6 @@ use crate::{SessionId, Timestamp, ZnodePath};
 pub struct Session {
     pub session: SessionId,
     /// Client details from the servers.
-    #[serde(rename = "peer")]
     pub client_info: ClientInfo,
     /// The client's name, if its library stores one.
     pub identity: Option<String>,

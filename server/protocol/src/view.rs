@@ -259,7 +259,6 @@ pub struct LockDetail {
     /// How it was recognised, as a sentence.
     pub because: String,
     /// Remedies for the first 20 holders, sorted by path.
-    #[serde(rename = "ladders")]
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
     pub cures: Vec<Remedy>,
