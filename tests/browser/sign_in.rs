@@ -206,9 +206,9 @@ async fn freeze_disables_actions_for_all_users() {
 
     check_appearance(&ann, "frozen").await;
     // Operators may freeze, only administrators may unfreeze.
-    assert!(!ann.is_enabled("[data-testid=thaw-button]").await);
+    assert!(!ann.is_enabled("[data-testid=unfreeze-button]").await);
 
-    bob.click("thaw-button").await;
+    bob.click("unfreeze-button").await;
     bob.fill("freeze-reason", "it is over").await;
     bob.click("freeze-execute").await;
 

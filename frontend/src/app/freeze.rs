@@ -14,7 +14,7 @@ pub(crate) type FreezeDialogState = RwSignal<Option<bool>>;
 
 pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + Copy + Send + Sync {
     let permissions = expect_context::<Permissions>();
-    move || permissions.disabled_reason("/", if on { "freeze" } else { "thaw" })
+    move || permissions.disabled_reason("/", if on { "freeze" } else { "unfreeze" })
 }
 
 #[component]
@@ -29,7 +29,7 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
                     <p class="grow">
                         <span class="strong">"All actions are stopped"</span> " · " {prose(&reason)}
                     </p>
-                    {guarded_button("thaw-button", "Resume actions…", freeze_disabled_reason(false), move || {
+                    {guarded_button("unfreeze-button", "Resume actions…", freeze_disabled_reason(false), move || {
                         freeze_dialog_state.set(Some(false));
                     })}
                 </div>

@@ -66,7 +66,7 @@ const DEFINITIONS: [(Permission, &str, Role, bool); 24] = [
     ),
     (Permission::TryRecipe, "try_recipe", Role::Operator, false),
     (Permission::Freeze, "freeze", Role::Operator, false),
-    (Permission::Unfreeze, "thaw", Role::Admin, false),
+    (Permission::Unfreeze, "unfreeze", Role::Admin, false),
     (Permission::Approve, "approve", Role::Admin, false),
     (Permission::ReadAudit, "read_audit", Role::Admin, false),
     (Permission::Mute, "mute", Role::Operator, false),
