@@ -121,11 +121,11 @@ pub(crate) fn action_button(
 
 /// Why actions are disabled for a protected or uncertain recipe.
 pub(crate) fn recipe_disabled_reason(
-    hands_off: Option<&String>,
+    protection: Option<&String>,
     confidence: Confidence,
 ) -> Option<String> {
     let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
-    hands_off.cloned().or_else(uncertain)
+    protection.cloned().or_else(uncertain)
 }
 
 fn release_button(
@@ -157,7 +157,7 @@ pub(crate) fn release_lock(
         };
 
         let recipe_reason =
-            |lock: &Lock| recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence);
+            |lock: &Lock| recipe_disabled_reason(lock.protection.as_ref(), lock.confidence);
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
     };
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
@@ -180,7 +180,7 @@ pub(crate) fn release_member(
 
         match lock.read().as_ref() {
             None => Some("No lock at this path".to_owned()),
-            Some(lock) => recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence),
+            Some(lock) => recipe_disabled_reason(lock.protection.as_ref(), lock.confidence),
         }
     };
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());

@@ -45,7 +45,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             .unwrap_or_default()
     });
 
-    let protection = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
+    let protection = Memo::new(move |_| lock.read().as_ref()?.protection.clone());
     let explanation = view
         .select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
 

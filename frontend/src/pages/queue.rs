@@ -78,7 +78,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let open_item = Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
     let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
         None => Some("No queue at this path".to_owned()),
-        Some(queue) => recipe_disabled_reason(queue.hands_off.as_ref(), queue.confidence),
+        Some(queue) => recipe_disabled_reason(queue.protection.as_ref(), queue.confidence),
     });
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
 
@@ -90,7 +90,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             .unwrap_or_default()
     });
 
-    let protection = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
+    let protection = Memo::new(move |_| queue.read().as_ref()?.protection.clone());
     let explanation = view.select(|detail: &QueueDetail| {
         Some(detail.because.clone()).filter(|text| !text.is_empty())
     });

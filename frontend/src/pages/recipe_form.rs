@@ -405,7 +405,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
                 <span class="num">{text::clients_wait(matched.waiting)}</span>
                 <span><span class="quiet">"Currently "</span> {current_recipe}</span>
             </p>
-            {matched.hands_off.clone().map(protection_note)}
+            {matched.protection.clone().map(protection_note)}
         </li>
     }
 }

@@ -147,7 +147,7 @@ impl History {
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
             // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
-            let is_ignored = queue.recipe.hands_off.is_some()
+            let is_ignored = queue.recipe.protection.is_some()
                 || queue.kind == QueueKind::DeadLetter
                 || queue.claims.as_ref() == Some(&queue.items);
             if is_ignored || tree.get(&queue.items).is_none() {

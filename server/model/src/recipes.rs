@@ -134,7 +134,7 @@ struct Recipe {
     /// The layout, as a sentence.
     layout: &'static str,
     /// Why the console never acts on it, as a sentence.
-    hands_off: Option<&'static str>,
+    protection: Option<&'static str>,
     release: ReleaseRule,
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
@@ -172,7 +172,7 @@ enum Siblings {
 
 /// The defaults of double barriers.
 const DOUBLE_BARRIER: Recipe = Recipe {
-    hands_off: Some(
+    protection: Some(
         "A participant of a double barrier holds nothing that could be released, and its program still needs its znode. End its process \
          instead, which frees the others.",
     ),
@@ -216,7 +216,7 @@ impl Recipe {
         structure: Structure::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
         confidence: Confidence::Certain,
         layout: "",
-        hands_off: None,
+        protection: None,
         release: ReleaseRule::UNKNOWN,
         directory: &[],
         siblings: Siblings::AllOf(&[]),

@@ -41,7 +41,7 @@ pub struct Lock {
     /// When the first waiter queued.
     pub waiting_since: Option<Timestamp>,
     /// Why actions on it are disabled, as a sentence. For example, it belongs to a system that a release would harm.
-    pub hands_off: Option<String>,
+    pub protection: Option<String>,
     pub findings: Vec<Finding>,
 }
 

@@ -34,7 +34,7 @@ pub struct Queue {
     /// The last 60 depths, one for every five seconds, the newest last.
     pub trend: Vec<u32>,
     /// Why actions on it are disabled, as a sentence.
-    pub hands_off: Option<String>,
+    pub protection: Option<String>,
     pub findings: Vec<Finding>,
 }
 

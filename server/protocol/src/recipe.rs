@@ -105,7 +105,7 @@ pub struct TrialMatch {
     /// The recipe that is recognised without the declaration.
     pub today: Option<RecipeNames>,
     /// Why actions on it are disabled without the declaration, as a sentence.
-    pub hands_off: Option<String>,
+    pub protection: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

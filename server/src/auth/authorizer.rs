@@ -222,7 +222,7 @@ impl Authorizer {
     ) -> Result<(), Refusal> {
         self.check_dead_letter_exposure(plan, cluster)?;
         let permissions = Permission::for_action(&plan.action);
-        self.check_hands_off(
+        self.check_protection(
             principal,
             &permissions,
             written_paths(plan),
@@ -232,7 +232,7 @@ impl Authorizer {
     }
 
     /// Refuses to change znodes of other systems, unless a rule of the policy allows the action by name.
-    pub fn check_hands_off<'a>(
+    pub fn check_protection<'a>(
         &self,
         principal: &Principal,
         permissions: &BTreeSet<Permission>,
@@ -242,7 +242,7 @@ impl Authorizer {
     ) -> Result<(), Refusal> {
         let Some(warning) = warnings
             .iter()
-            .find(|warning| warning.code == Plan::HANDS_OFF_WARNING)
+            .find(|warning| warning.code == Plan::PROTECTION_WARNING)
         else {
             return Ok(());
         };

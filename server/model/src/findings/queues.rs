@@ -99,7 +99,7 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
 fn advice(queue: &DetectedQueue, advice: &'static str) -> (Severity, &'static str) {
     queue
         .recipe
-        .hands_off
+        .protection
         .map_or((Severity::Warn, advice), |reason| (Severity::Info, reason))
 }
 

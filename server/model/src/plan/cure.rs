@@ -46,7 +46,7 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
     };
 
     let (lock_path, lock) = state.lock_of(&target.path).ok_or_else(no_cure)?;
-    if let Some(reason) = lock.recipe.hands_off {
+    if let Some(reason) = lock.recipe.protection {
         return Err(not_allowed(reason));
     }
 

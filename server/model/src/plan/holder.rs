@@ -51,7 +51,7 @@ impl<'a> LockMember<'a> {
                  forever. End the process of a participant instead",
             ));
         }
-        if let Some(reason) = lock.recipe.hands_off {
+        if let Some(reason) = lock.recipe.protection {
             return Err(not_allowed(reason));
         }
 

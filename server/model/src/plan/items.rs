@@ -179,7 +179,7 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
 
 /// Refuses queues of other systems, and directories that only look like a queue.
 pub(super) fn check_allowed(path: &ZnodePath, queue: &DetectedQueue) -> Result<(), Refusal> {
-    match queue.recipe.hands_off {
+    match queue.recipe.protection {
         Some(reason) => Err(not_allowed(reason)),
         None if queue.recipe.confidence == Confidence::Likely => Err(not_allowed(format!(
             "`{path}` only looks like a queue: other programs create the same layout, and may react differently if an item moves. If you \

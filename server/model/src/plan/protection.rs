@@ -33,7 +33,7 @@ pub(super) fn check_change(
     let Some(owner) = owner(state, znode) else {
         return Ok(Vec::new());
     };
-    if owner.is_member && owner.hands_off().is_none() {
+    if owner.is_member && owner.protection().is_none() {
         let kind = owner.subject.kind();
         let advice = match kind {
             "group" => "stop its client",
@@ -58,7 +58,7 @@ pub(super) fn check_new_child(
     let Some(owner) = owner(state, parent) else {
         return Ok(Vec::new());
     };
-    if owner.subject.is_certain() && owner.hands_off().is_none() {
+    if owner.subject.is_certain() && owner.protection().is_none() {
         let kind = owner.subject.kind();
         let path = &owner.path;
         let advice = if kind == "queue" {
@@ -195,8 +195,8 @@ impl<'a> LockOrQueue<'a> {
 
 impl Owner<'_> {
     /// Why a change needs a policy rule that allows it. `None` if it needs none.
-    fn hands_off(&self) -> Option<String> {
-        match self.subject.recipe().hands_off {
+    fn protection(&self) -> Option<String> {
+        match self.subject.recipe().protection {
             Some(reason) => Some(reason.to_owned()),
             None if self.is_member && !self.subject.is_certain() => Some(format!(
                 "`{}` only looks like a {}, and its clients may fail if a member changes.",
@@ -208,8 +208,8 @@ impl Owner<'_> {
     }
 
     fn warning(&self) -> PlanMessage {
-        if let Some(reason) = self.hands_off() {
-            return PlanMessage::new(Plan::HANDS_OFF_WARNING, reason);
+        if let Some(reason) = self.protection() {
+            return PlanMessage::new(Plan::PROTECTION_WARNING, reason);
         }
 
         let kind = self.subject.kind();

@@ -187,15 +187,15 @@ pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Opt
 }
 
 fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {
-    let hands_off = check_allowed(path, queue).err();
-    let hands_off =
-        hands_off.map(|refusal| PlanMessage::new(Plan::HANDS_OFF_WARNING, refusal.detail));
+    let protection = check_allowed(path, queue).err();
+    let protection =
+        protection.map(|refusal| PlanMessage::new(Plan::PROTECTION_WARNING, refusal.detail));
     let is_consumed = PlanMessage::new(
         "is_consumed",
         "A consumer takes the item again. It returns to its old position, before newer items.",
     );
 
-    hands_off
+    protection
         .into_iter()
         .chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed))
         .collect()

@@ -226,7 +226,7 @@ fn check_unused(
         let Some(subject) = LockOrQueue::at(state, path) else {
             continue;
         };
-        if subject.recipe().hands_off.is_some() || !subject.is_in_use() {
+        if subject.recipe().protection.is_some() || !subject.is_in_use() {
             continue;
         }
 
@@ -246,7 +246,7 @@ fn check_unused(
         ));
     }
 
-    Ok(hands_off_warnings(likely))
+    Ok(protection_warnings(likely))
 }
 
 /// Warnings about the recipes below the root of a subtree. `risk` describes the consequence for their clients.
@@ -255,19 +255,19 @@ pub(super) fn recipe_warnings(
     znodes: &[(ZnodePath, &Znode)],
     risk: &str,
 ) -> Vec<PlanMessage> {
-    let mut hands_off = Vec::new();
+    let mut protection = Vec::new();
     let mut others = Vec::new();
     for (path, _) in znodes.iter().skip(1) {
         let Some(subject) = LockOrQueue::at(state, path) else {
             continue;
         };
-        match subject.recipe().hands_off {
-            Some(reason) => hands_off.push(format!("It contains `{path}`. {reason}")),
+        match subject.recipe().protection {
+            Some(reason) => protection.push(format!("It contains `{path}`. {reason}")),
             None => others.push(format!("the {} `{path}`", subject.kind())),
         }
     }
 
-    let mut warnings = hands_off_warnings(hands_off);
+    let mut warnings = protection_warnings(protection);
     if !others.is_empty() {
         let sentence = format!("It contains {}. {risk}", list(&others, MAX_NAMED));
         warnings.push(PlanMessage::new("contains_recipes", sentence));
@@ -275,8 +275,8 @@ pub(super) fn recipe_warnings(
     warnings
 }
 
-fn hands_off_warnings(sentences: Vec<String>) -> Vec<PlanMessage> {
-    let warning = |sentence| PlanMessage::new(Plan::HANDS_OFF_WARNING, sentence);
+fn protection_warnings(sentences: Vec<String>) -> Vec<PlanMessage> {
+    let warning = |sentence| PlanMessage::new(Plan::PROTECTION_WARNING, sentence);
     sentences.into_iter().take(MAX_NAMED).map(warning).collect()
 }
 

@@ -45,7 +45,7 @@ pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
     structure: Structure::Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
     layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
-    hands_off: Some(
+    protection: Some(
         "An aiozk lease ends by itself at the time in its data, and nobody waits for it.",
     ),
     release: RELEASE,

@@ -12,7 +12,7 @@ pub(super) const SOLR_ELECTION: Recipe = Recipe {
     names: &["solr.LeaderElector"],
     structure: Structure::election(MemberKind::SolrCandidate),
     layout: "`election/<session>-<node>-n_<seq>` ephemeral: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects a leader in Solr: a node whose candidate is deleted cannot lead until it has a new session. Use the Collections API \
          (REBALANCELEADERS) or restart the node.",
     ),
@@ -28,7 +28,7 @@ pub(super) const SOLR_TASK_QUEUE: Recipe = Recipe {
         QueueLayout::Children(MemberKind::SimpleItem),
     ),
     layout: "`collection-queue-work/qn-<seq>` persistent, and `qnr-<same number>` ephemeral where its sender waits for the answer.",
-    hands_off: Some(
+    protection: Some(
         "It is a queue of Solr's overseer: the sender of a request waits for an answer with the same number, so a request that gets another \
          number is never answered. Use the Collections API.",
     ),
@@ -58,7 +58,7 @@ pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
         QueueLayout::Children(MemberKind::ClickhouseEntry),
     ),
     layout: "`replicas/<replica>/queue/queue-<seq>` persistent, data that begins with `format version: `.",
-    hands_off: Some(
+    protection: Some(
         "It is the replication queue of a ClickHouse replica: a change here lets replicas diverge. Use SYSTEM SYNC REPLICA or SYSTEM RESTART \
          REPLICA.",
     ),
@@ -75,7 +75,7 @@ pub(super) const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
         QueueLayout::Children(MemberKind::ClickhouseQuery),
     ),
     layout: "`task_queue/ddl/query-<seq>` persistent, data that begins with `version: `.",
-    hands_off: Some(
+    protection: Some(
         "It is ClickHouse's log of distributed DDL, which every host reads for itself: a query that gets another number runs again, and one \
          that is deleted is missed. ClickHouse clears it by itself.",
     ),
@@ -89,7 +89,7 @@ pub(super) const CLICKHOUSE_ELECTION: Recipe = Recipe {
     names: &["clickhouse.LeaderElection"],
     structure: Structure::election(MemberKind::ClickhouseCandidate),
     layout: "`leader_election/leader_election-<seq>` ephemeral: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects the replica of a ClickHouse table that assigns merges. It is not known how a replica reacts if its candidate is \
          deleted. Use SYSTEM RESTART REPLICA.",
     ),
@@ -102,7 +102,7 @@ pub(super) const VITESS_LOCK: Recipe = Recipe {
     names: &["vitess.Lock"],
     structure: Structure::mutex(MemberKind::BareLock),
     layout: "`locks/<seq>` ephemeral, data JSON with a `HostName`: the lowest number holds.",
-    hands_off: Some(
+    protection: Some(
         "It protects Vitess' topology while a command changes it: without it two commands could change it at once. End the command that holds \
          it instead.",
     ),
@@ -120,7 +120,7 @@ pub(super) const VITESS_LOCK: Recipe = Recipe {
 pub(super) const PATRONI_LEADER: Recipe = Recipe {
     names: &["patroni.Leader"],
     layout: "`leader` ephemeral beside `members` and `initialize`, with the member's name as data: its creator is the primary.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is the primary PostgreSQL server. Deleting it promotes another server while the old one still writes. Use `patronictl \
          switchover` or `failover`.",
     ),
@@ -133,7 +133,7 @@ pub(super) const PATRONI_MEMBERS: Recipe = Recipe {
     names: &["patroni.Members"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`members/<name>` ephemeral, beside `initialize`.",
-    hands_off: Some("A Patroni member rewrites its znode regularly. Use `patronictl` instead."),
+    protection: Some("A Patroni member rewrites its znode regularly. Use `patronictl` instead."),
     directory: &["members"],
     siblings: Siblings::AllOf(&["initialize"]),
     ..Recipe::DEFAULT

@@ -28,7 +28,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
 
     let structure = structure(declared);
     let unique_names = declared.declaration().unique_names;
-    let hands_off = match structure {
+    let protection = match structure {
         Structure::Lock(LockKind::Group, _) => None,
         Structure::Lock(..) => (!declared.is_numbered && !unique_names).then_some(NO_UNIQUE_NAMES),
         Structure::Queue(..) => (!declared.is_numbered).then_some(NO_SEQUENCE),
@@ -48,7 +48,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     Recipe {
         structure,
         confidence: Confidence::Declared,
-        hands_off,
+        protection,
         release,
         ..Recipe::DEFAULT
     }

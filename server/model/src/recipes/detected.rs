@@ -29,7 +29,7 @@ pub(crate) struct DetectedRecipe {
     pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     pub(crate) confidence: Confidence,
     /// Why the console never acts on it, as a sentence.
-    pub(crate) hands_off: Option<&'static str>,
+    pub(crate) protection: Option<&'static str>,
     layout: &'static str,
 }
 
@@ -86,7 +86,7 @@ impl DetectedRecipe {
     fn new(recipe: &Recipe, directory: &Directory<'_>) -> Self {
         let &Recipe {
             names,
-            hands_off,
+            protection,
             layout,
             ..
         } = recipe;
@@ -105,7 +105,7 @@ impl DetectedRecipe {
             names,
             declared,
             confidence,
-            hands_off,
+            protection,
             layout,
         }
     }

@@ -12,7 +12,7 @@ use crate::members::MemberKind;
 pub(super) const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
     names: &["hadoop.ActiveStandbyElector"],
     layout: "`ActiveStandbyElectorLock` ephemeral, with the node in a protocol buffer as data: its creator is active.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is the active node of a Hadoop cluster. If it is deleted, that node steps down and may be fenced. Use `hdfs haadmin \
          -failover` or `yarn rmadmin -transitionToStandby`.",
     ),
@@ -30,7 +30,7 @@ pub(super) const YARN_FENCING_LOCK: Recipe = Recipe {
         },
     ),
     layout: "`ZKRMStateRoot/RM_ZK_FENCING_LOCK`, created and deleted in the transaction of each change.",
-    hands_off: Some(
+    protection: Some(
         "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \
          manager's log first.",
     ),
@@ -46,7 +46,7 @@ pub(super) const HIVE_LOCK: Recipe = Recipe {
     names: &["hive.ZooKeeperHiveLockManager"],
     structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
     layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
-    hands_off: Some(
+    protection: Some(
         "It is a Hive lock on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
          longer exists, delete the znode with ZooKeeper's own client.",
     ),
@@ -58,7 +58,7 @@ pub(super) const HBASE_TABLE_LOCK: Recipe = Recipe {
     names: &["hbase.TableLockManager"],
     structure: Structure::read_write(MemberKind::SharedLock),
     layout: "`table-lock/<table>/read-<seq>` and `write-<seq>` ephemeral, in one queue.",
-    hands_off: Some(
+    protection: Some(
         "It is an HBase lock on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
     ),
     matches: |directory| directory.parent_name() == "table-lock",
@@ -69,7 +69,7 @@ pub(super) const HBASE_TABLE_LOCK: Recipe = Recipe {
 pub(super) const HBASE_MASTER: Recipe = Recipe {
     names: &["hbase.ActiveMasterManager"],
     layout: "`master` ephemeral beside `hbaseid`: its creator is active.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is the active master of HBase, which stops itself if this znode is deleted. Stop the master instead.",
     ),
     directory: &["master"],
@@ -81,7 +81,7 @@ pub(super) const HBASE_REGION_SERVERS: Recipe = Recipe {
     names: &["hbase.RegionServers"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`rs/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
-    hands_off: Some(
+    protection: Some(
         "If the znode of a region server is deleted, HBase considers the server dead and moves its regions. Stop the server instead.",
     ),
     directory: &["rs"],
@@ -94,7 +94,7 @@ pub(super) const OOZIE_LOCK: Recipe = Recipe {
     names: &["oozie.ZKLocksService", "curator.InterProcessMutex"],
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`locks/<job>/_c_<uuid>-lock-<seq>` ephemeral below `oozie`: the lowest number holds.",
-    hands_off: Some(
+    protection: Some(
         "It is an Oozie lock on a job: without it two servers could process the job at once. Kill the job in Oozie instead.",
     ),
     release: curator::LOCK_RELEASE,
@@ -119,7 +119,7 @@ pub(super) const ACCUMULO_LOCK: Recipe = Recipe {
     names: &["accumulo.ServiceLock"],
     structure: Structure::election(MemberKind::AccumuloLock),
     layout: "`zlock#<uuid>#<seq>` ephemeral: the lowest number is the active server.",
-    hands_off: Some(
+    protection: Some(
         "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",
     ),
     ..Recipe::DEFAULT

@@ -212,7 +212,7 @@ pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     names: &["taskflow.JobBoard"],
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::TaskFlow),
     layout: "`job<seq>` persistent, data JSON with a `uuid`, and `job<seq>.lock` ephemeral while a worker has claimed the job.",
-    hands_off: Some(
+    protection: Some(
         "It is a TaskFlow job board: workers refer to a job by its znode, and keep its state elsewhere under its `uuid`. Post or trash \
          jobs with TaskFlow.",
     ),

@@ -11,7 +11,7 @@ use crate::members::MemberKind;
 pub(super) const KAFKA_CONTROLLER: Recipe = Recipe {
     names: &["kafka.Controller"],
     layout: "`controller` ephemeral beside `controller_epoch`, with the broker as JSON: its creator is the controller.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is Kafka's controller. Deleting it forces an election, which moves the controller with all its work. Restart that \
          broker, or delete it with Kafka's own tools.",
     ),
@@ -25,7 +25,7 @@ pub(super) const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
-    hands_off: Some(
+    protection: Some(
         "A Kafka broker whose znode is deleted is considered dead. Stop the broker instead.",
     ),
     directory: &["ids"],
@@ -39,7 +39,7 @@ pub(super) const MESOS_MASTER: Recipe = Recipe {
     names: &["mesos.MasterContender"],
     structure: Structure::election(MemberKind::MesosMaster),
     layout: "`info_<seq>` or `json.info_<seq>` ephemeral: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects the leading master of Mesos, and processes that watch it exit if it changes. Stop the master instead.",
     ),
     matches: |directory| {
@@ -58,7 +58,7 @@ pub(super) const MESOS_MASTER: Recipe = Recipe {
 /// Any program may use these names.
 pub(super) const MESOS_MASTER_BY_NAMES: Recipe = Recipe {
     confidence: Confidence::Likely,
-    hands_off: None,
+    protection: None,
     matches: |_| true,
     ..MESOS_MASTER
 };
@@ -68,7 +68,7 @@ pub(super) const STORM_LEADER: Recipe = Recipe {
     names: &["storm.LeaderElector", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`leader-lock/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects the leading Nimbus of Storm, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
          Nimbus instead.",
     ),
@@ -79,7 +79,7 @@ pub(super) const STORM_LEADER: Recipe = Recipe {
 
 pub(super) const STORM_LEADER_BY_NAME: Recipe = Recipe {
     confidence: Confidence::Likely,
-    hands_off: None,
+    protection: None,
     siblings: Siblings::AllOf(&[]),
     ..STORM_LEADER
 };
@@ -90,7 +90,7 @@ pub(super) const FLINK_LEADER: Recipe = Recipe {
     names: &["flink.LeaderElection", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral in Flink's `latch` or below `leaderlatch`: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects a leader in Flink, which would not notice that its znode is deleted: there would be two leaders. Restart the leading process \
          instead.",
     ),
@@ -108,7 +108,7 @@ pub(super) const DRUID_LEADER: Recipe = Recipe {
     names: &["druid.LeaderSelector", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral in `_COORDINATOR` or `_OVERLORD`: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects a leader in Druid, which would not notice that its znode is deleted: there would be two leaders. Restart the leading process \
          instead.",
     ),
@@ -121,7 +121,7 @@ pub(super) const SPARK_LEADER: Recipe = Recipe {
     names: &["spark.LeaderElection", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`spark/leader_election/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
-    hands_off: Some(
+    protection: Some(
         "It elects the leading master of Spark, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
          master instead.",
     ),
@@ -135,7 +135,7 @@ pub(super) const NIFI_LEADER: Recipe = Recipe {
     names: &["nifi.LeaderElection", "curator.LeaderSelector"],
     structure: Structure::election(MemberKind::CuratorLock),
     layout: "`leaders/<role>/_c_<uuid>-lock-<seq>` ephemeral below a directory of NiFi: the lowest number has the role.",
-    hands_off: Some(
+    protection: Some(
         "It elects a node for a role in NiFi, which would not notice that its znode is deleted: two nodes would have the role. Disconnect that \
          node in NiFi instead.",
     ),
@@ -151,7 +151,7 @@ pub(super) const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
     structure: Structure::election(MemberKind::BookkeeperVote),
     layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
-    hands_off: Some(
+    protection: Some(
         "It elects the auditor of BookKeeper. It is not known how a bookie reacts if its vote is deleted. Restart its autorecovery instead.",
     ),
     directory: &["auditorelection"],
@@ -164,7 +164,7 @@ pub(super) const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
     names: &["bookkeeper.UnderreplicationLocks"],
     structure: Structure::group(MemberKind::LedgerLock),
     layout: "`underreplication/locks/urL<ledger>` ephemeral while a worker copies the ledger.",
-    hands_off: Some(
+    protection: Some(
         "Each znode marks a ledger that a BookKeeper worker is copying. Without it, another worker would copy the same ledger. Use \
          `bookkeeper shell` instead.",
     ),
@@ -177,7 +177,7 @@ pub(super) const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
 pub(super) const PULSAR_LEADER: Recipe = Recipe {
     names: &["pulsar.LeaderElectionService"],
     layout: "`loadbalance/leader` ephemeral, with the address as JSON: its creator leads.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is the broker that balances Pulsar's load. Restart that broker instead.",
     ),
     directory: &["leader"],
@@ -191,7 +191,7 @@ pub(super) const PULSAR_LEADER: Recipe = Recipe {
 pub(super) const HELIX_CONTROLLER: Recipe = Recipe {
     names: &["helix.Controller"],
     layout: "`CONTROLLER/LEADER` ephemeral, with JSON as data: its creator leads.",
-    hands_off: Some(
+    protection: Some(
         "Its owner is the leading controller of a Helix cluster. Restart that controller instead.",
     ),
     directory: &["LEADER"],
@@ -205,7 +205,7 @@ pub(super) const HELIX_INSTANCES: Recipe = Recipe {
     names: &["helix.LiveInstances"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`LIVEINSTANCES/<instance>` ephemeral.",
-    hands_off: Some(
+    protection: Some(
         "If the znode of an instance is deleted, Helix considers the instance dead and moves its partitions. Disable the instance instead.",
     ),
     directory: &["LIVEINSTANCES"],
@@ -216,7 +216,7 @@ pub(super) const DUBBO_REGISTRY: Recipe = Recipe {
     names: &["dubbo.Registry"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`dubbo/<interface>/providers/<URL>` and `consumers/<URL>` ephemeral.",
-    hands_off: Some(
+    protection: Some(
         "A Dubbo service whose znode is deleted gets no more calls. Disable it in Dubbo's admin instead.",
     ),
     directory: &["providers", "consumers"],

@@ -35,7 +35,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     findings.extend(lease_finding(revision, lock, &directory));
     Some(Lock {
         recipe: lock.recipe.libraries(),
-        hands_off: lock.recipe.hands_off.map(str::to_owned),
+        protection: lock.recipe.protection.map(str::to_owned),
         holders,
         waiters: revision.visible_members(lock.rule.waiters(&directory, max_members)),
         findings,

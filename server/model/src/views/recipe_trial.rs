@@ -38,8 +38,8 @@ pub fn trial(
         }
 
         trial.paths += 1;
-        let hands_off = hands_off(revision.full(), &path);
-        trial.protected += u32::from(hands_off.is_some());
+        let protection = protection(revision.full(), &path);
+        trial.protected += u32::from(protection.is_some());
         if trial.matches.len() == MAX_MATCHES {
             let mut children = znode.child_map().iter();
             let is_recognised = znode.child_count() == 0
@@ -49,7 +49,7 @@ pub fn trial(
         }
 
         let found = TrialMatch {
-            hands_off: hands_off.map(str::to_owned),
+            protection: protection.map(str::to_owned),
             ..match_directory(revision, declared, &path)
         };
         trial.recognised += u32::from(found.members > 0 || found.others == 0);
@@ -60,7 +60,7 @@ pub fn trial(
 }
 
 /// Why the console never acts on the lock or queue that is recognised here without the declaration.
-fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
+fn protection(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();
     if indexes
@@ -71,8 +71,8 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     }
 
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
-        Detection::Lock(lock) => lock.recipe.hands_off,
-        Detection::Queue(queue) => queue.recipe.hands_off,
+        Detection::Lock(lock) => lock.recipe.protection,
+        Detection::Queue(queue) => queue.recipe.protection,
     }
 }
 

@@ -388,7 +388,7 @@ fn unsafe_declaration_refuses_actions() {
     let shown = declared_revision(lock.clone(), declarations([nameless.clone()]));
     let why = views::lock(&shown, &at("/l"), 1)
         .unwrap()
-        .hands_off
+        .protection
         .unwrap();
     assert!(why.contains("unique_names"), "{why}");
     assert_eq!(
@@ -540,10 +540,10 @@ fn trial_warns_of_other_systems() {
             ("/kafka/brokers/ids", "/kafka/locks/ids")
         );
         assert!(
-            ids.hands_off.as_ref().unwrap().contains("A Kafka broker"),
+            ids.protection.as_ref().unwrap().contains("A Kafka broker"),
             "{ids:?}"
         );
-        assert_eq!(ours.hands_off, None);
+        assert_eq!(ours.protection, None);
     }
 }
 

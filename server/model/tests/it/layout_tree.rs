@@ -76,7 +76,7 @@ impl LayoutTree {
 
         if let Some(holder) = lock.holders.first() {
             let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
-            let is_allowed = lock.hands_off.is_none()
+            let is_allowed = lock.protection.is_none()
                 && confidence == Confidence::Certain
                 && holder.state == MemberState::Holding;
             assert_eq!(planned.is_ok(), is_allowed);
@@ -84,7 +84,7 @@ impl LayoutTree {
             if let Err(Refusal { code, detail }) = planned {
                 assert_eq!(code, RefusalCode::NotAllowed);
                 assert!(
-                    lock.hands_off
+                    lock.protection
                         .as_ref()
                         .is_none_or(|reason| detail == *reason),
                     "{detail}"
@@ -124,7 +124,7 @@ impl LayoutTree {
         assert_eq!(items.len(), depth);
         let requeue = Action::Requeue(Target::from(&items[0]).into());
         let planned = plan(&self.0, "demo", &requeue).map_err(|refusal| refusal.code);
-        if queue.hands_off.is_some() || confidence == Confidence::Likely {
+        if queue.protection.is_some() || confidence == Confidence::Likely {
             assert_eq!(planned, Err(RefusalCode::NotAllowed));
         } else {
             planned.unwrap();

@@ -352,7 +352,7 @@ fn solr_election_with_equal_numbers() {
         lock.holders[0].identity.as_deref(),
         Some("10.0.0.1:8983_solr")
     );
-    assert!(lock.hands_off.is_some());
+    assert!(lock.protection.is_some());
 
     let shard = LayoutTree::parse(
         "/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1",
@@ -501,7 +501,7 @@ fn ambiguous_names_are_likely() {
     let members = "info_0000000000 | info_0000000001>info_0000000000";
     assert_eq!(
         info.check_lock("/app/cache", "mesos.MasterContender", Likely, members)
-            .hands_off,
+            .protection,
         None
     );
 
@@ -512,7 +512,7 @@ fn ambiguous_names_are_likely() {
         Certain,
         "info_0000000000 |",
     );
-    assert!(lock.hands_off.is_some());
+    assert!(lock.protection.is_some());
 
     let candidates = LayoutTree::parse("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
@@ -558,7 +558,7 @@ fn systems_with_curator_name_both() {
         let lock = tree.check_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
 
         assert_eq!(
-            (lock.kind, lock.hands_off.is_some()),
+            (lock.kind, lock.protection.is_some()),
             (LockKind::Election, true),
             "{path}"
         );
@@ -588,7 +588,7 @@ fn systems_with_curator_name_both() {
             Certain,
             &format!("_c_{{a}}-{kind}0000000000 |"),
         );
-        assert!(lock.hands_off.is_some(), "{path}");
+        assert!(lock.protection.is_some(), "{path}");
     }
 
     // Other programs use similar names.
@@ -600,7 +600,7 @@ fn systems_with_curator_name_both() {
         Likely,
         "_c_{a}-latch-0000000000 |",
     );
-    assert_eq!(lock.hands_off, None);
+    assert_eq!(lock.protection, None);
 
     let unified = LayoutTree::parse("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
     unified.check_lock(
@@ -615,7 +615,7 @@ fn systems_with_curator_name_both() {
     assert_eq!(
         plain
             .check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |")
-            .hands_off,
+            .protection,
         None
     );
 }

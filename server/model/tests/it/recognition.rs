@@ -464,7 +464,7 @@ fn taskflow_job_board_shows_claims() {
         (queue.in_flight, queue.consumers, queue.findings.len()),
         (Some(2), Some(2), 0)
     );
-    assert!(queue.hands_off.is_some());
+    assert!(queue.protection.is_some());
 
     for item in items(&recorded, &queue) {
         let owner = recorded.expected["owners"][item.path.as_str()].as_str();
@@ -555,7 +555,7 @@ fn double_barrier_opens_when_ready_exists() {
 
         let full = lock(full, MemberState::Holding);
         assert_eq!((full.blocked, full.confidence), (0, Confidence::Certain));
-        assert!(full.hands_off.is_some() && full.findings.is_empty());
+        assert!(full.protection.is_some() && full.findings.is_empty());
     }
 }
 
@@ -644,7 +644,7 @@ fn hadoop_elector_is_never_released() {
         lock.holders[0].identity.as_deref(),
         Some("data-of-nn1:8020")
     );
-    assert!(lock.hands_off.is_some());
+    assert!(lock.protection.is_some());
 }
 
 #[test]
@@ -659,7 +659,7 @@ fn patroni_leader_and_members_are_never_released() {
     recorded.assert_paths("holders", &paths(&leader.holders));
     recorded.assert_paths("members", &paths(&members.holders));
     assert_eq!(leader.holders[0].identity.as_deref(), Some("pg0"));
-    assert!(leader.hands_off.is_some() && members.hands_off.is_some());
+    assert!(leader.protection.is_some() && members.protection.is_some());
 }
 
 #[test]
@@ -668,7 +668,7 @@ fn clickhouse_queues_and_election_allow_no_action() {
     let [election] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(election.recipe.to_string(), "clickhouse.LeaderElection");
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
-    assert!(election.hands_off.is_some() && election.findings.is_empty());
+    assert!(election.protection.is_some() && election.findings.is_empty());
 
     // Nobody consumes the log, the blocks and the mutations of a table.
     let queues = all_queues(&recorded.revision);
@@ -705,7 +705,7 @@ fn clickhouse_queues_and_election_allow_no_action() {
     assert!(
         queues
             .iter()
-            .all(|queue| queue.hands_off.is_some() && queue.findings.is_empty())
+            .all(|queue| queue.protection.is_some() && queue.findings.is_empty())
     );
 }
 

@@ -425,7 +425,7 @@ fn likely_and_system_locks_have_no_remedies() {
             );
 
             let is_refused = lock.confidence == Confidence::Likely
-                || lock.hands_off.is_some()
+                || lock.protection.is_some()
                 || lock.kind == LockKind::Group;
             for remedy in remedies.iter().flat_map(|holder| &holder.remedies) {
                 assert!(

@@ -219,7 +219,7 @@ fn members_and_system_znodes_refuse_changes() {
         delete_tree(&revision, "/brokers"),
         create(&revision, "/brokers/ids/2", CreateMode::Persistent),
     ] {
-        assert!(has(&plan.unwrap().warnings, Plan::HANDS_OFF_WARNING));
+        assert!(has(&plan.unwrap().warnings, Plan::PROTECTION_WARNING));
     }
 }
 

@@ -197,7 +197,7 @@ impl Plan {
     /// The code of the guard for an item that is identified by its data, because its znode may be replaced.
     pub const SAME_DATA_GUARD: &'static str = "same_data";
     /// The code of the warning for a znode of another system. The plan is refused unless a rule of the policy allows the action by name.
-    pub const HANDS_OFF_WARNING: &'static str = "hands_off";
+    pub const PROTECTION_WARNING: &'static str = "protection";
 
     /// The znodes that will be deleted.
     pub fn deleted_znodes(&self) -> impl Iterator<Item = &ExpectedZnode> {

@@ -204,7 +204,7 @@ impl ActionContext {
         let affected_paths = znodes().cloned().chain(target.path.parent()).collect();
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(principal, &permissions, &affected_paths, cluster)?;
-        authorizer.check_hands_off(principal, &permissions, znodes(), cluster, &tree.warnings)?;
+        authorizer.check_protection(principal, &permissions, znodes(), cluster, &tree.warnings)?;
 
         let item = |(path, znode): &(ZnodePath, &Znode)| {
             let Stat {
