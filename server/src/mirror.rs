@@ -19,4 +19,4 @@ pub use follower::follow;
 pub use journal::Journal;
 pub use reader::Reader;
 pub use store::{ChangeReceiver, Mirror, MirrorStats, Writer, create};
-pub use values::ValueHistory;
+pub use values::EarlierValues;

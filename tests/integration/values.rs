@@ -14,7 +14,7 @@ async fn earlier_values(console: &Console, path: &str) -> Vec<ZnodeValue> {
 
 #[tokio::test]
 async fn earlier_values_are_kept_until_znode_is_created_again() {
-    let fixture = Fixture::start_with(zookeeper::options(), "[limits]\nhistory_mib = 1").await;
+    let fixture = Fixture::start_with(zookeeper::options(), "[limits]\nvalues_mib = 1").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let long = vec![b'x'; 10_000];

@@ -254,7 +254,7 @@ fn has_lock(state: &ClusterState, path: &ZnodePath) -> bool {
         .take(MAX_SCANNED);
 
     let idle = state
-        .history
+        .observations
         .idle_locks
         .range(first..)
         .map(|(lock, _)| lock)

@@ -3,10 +3,10 @@
 mod catalog;
 mod directory_findings;
 mod findings;
-mod history;
 mod holders;
 mod lock_candidates;
 mod members;
+mod observations;
 mod plan;
 mod queue_items;
 mod recipes;

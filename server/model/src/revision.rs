@@ -13,10 +13,10 @@ use zooscope_protocol::{
 
 use crate::catalog::Catalog;
 use crate::findings::Findings;
-use crate::history::Change;
 use crate::holders::HolderRule;
 use crate::lock_candidates::confirmed_candidates;
 use crate::members::Declarations;
+use crate::observations::Change;
 use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
@@ -87,7 +87,7 @@ impl Revision {
         };
         let changed = next.state.catalog.update(&self.tree, &tree, &differences);
         next.state.tree = tree;
-        next.update_history(self, &changed, &differences, is_complete);
+        next.update_observations(self, &changed, &differences, is_complete);
 
         let is_lock =
             |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
@@ -109,7 +109,7 @@ impl Revision {
         }
 
         let mut next = self.successor(at);
-        next.state.history.tick(&self.catalog, &self.tree, at);
+        next.state.observations.tick(&self.catalog, &self.tree, at);
         if !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }
@@ -124,7 +124,7 @@ impl Revision {
             next.state
                 .catalog
                 .mark_watching_predecessors(&self.tree, &new_locks);
-            next.update_history(self, &new_locks, &[], false);
+            next.update_observations(self, &new_locks, &[], false);
             next.wait_analysis.take();
         }
 
@@ -143,7 +143,7 @@ impl Revision {
             .state
             .catalog
             .set_declarations(&self.tree, declarations);
-        next.update_history(self, &changed, &[], false);
+        next.update_observations(self, &changed, &[], false);
         next.wait_analysis.take();
         next
     }
@@ -171,7 +171,7 @@ impl Revision {
         }
     }
 
-    fn update_history(
+    fn update_observations(
         &mut self,
         old: &ClusterState,
         changed: &BTreeSet<ZnodePath>,
@@ -181,7 +181,7 @@ impl Revision {
         let ClusterState {
             tree,
             catalog,
-            history,
+            observations,
             at,
             ..
         } = &mut self.state;
@@ -189,7 +189,7 @@ impl Revision {
         let old_catalog = &old.catalog;
         let at = *at;
 
-        history.update(&Change {
+        observations.update(&Change {
             old_tree,
             old_catalog,
             tree,
@@ -265,10 +265,10 @@ impl Revision {
 
         state.catalog.locks = visible_entries(&state, earlier, |state| &state.catalog.locks);
         state.catalog.queues = visible_entries(&state, earlier, |state| &state.catalog.queues);
-        state.history.idle_locks =
-            visible_entries(&state, earlier, |state| &state.history.idle_locks);
-        state.history.idle_queues =
-            visible_entries(&state, earlier, |state| &state.history.idle_queues);
+        state.observations.idle_locks =
+            visible_entries(&state, earlier, |state| &state.observations.idle_locks);
+        state.observations.idle_queues =
+            visible_entries(&state, earlier, |state| &state.observations.idle_queues);
 
         // A sample counts all items. If some of them may be hidden, nothing is known about the others.
         let samples = full

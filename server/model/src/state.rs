@@ -10,10 +10,10 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
-use crate::history::{History, ReturningItem, StalledLease, ZnodeId};
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
+use crate::observations::{Observations, ReturningItem, StalledLease, ZnodeId};
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::session_report::SessionReport;
@@ -27,7 +27,7 @@ pub struct ClusterState {
     pub info: ClusterInfo,
     pub tree: Tree,
     pub catalog: Catalog,
-    pub(crate) history: History,
+    pub(crate) observations: Observations,
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
@@ -142,13 +142,17 @@ impl ClusterState {
         self.catalog
             .locks
             .get(path)
-            .or_else(|| self.history.idle_locks.get(path))
+            .or_else(|| self.observations.idle_locks.get(path))
             .map(Arc::as_ref)
     }
 
     /// All locks, the idle ones last.
     pub(crate) fn locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
-        let locks = self.catalog.locks.iter().chain(&self.history.idle_locks);
+        let locks = self
+            .catalog
+            .locks
+            .iter()
+            .chain(&self.observations.idle_locks);
         locks.map(|(path, lock)| (path, lock.as_ref()))
     }
 
@@ -157,13 +161,17 @@ impl ClusterState {
         self.catalog
             .queues
             .get(path)
-            .or_else(|| self.history.idle_queues.get(path))
+            .or_else(|| self.observations.idle_queues.get(path))
             .map(Arc::as_ref)
     }
 
     /// All queues, the empty ones last.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue)> {
-        let queues = self.catalog.queues.iter().chain(&self.history.idle_queues);
+        let queues = self
+            .catalog
+            .queues
+            .iter()
+            .chain(&self.observations.idle_queues);
         queues.map(|(path, queue)| (path, queue.as_ref()))
     }
 
@@ -213,7 +221,7 @@ impl ClusterState {
     /// The returning item that has or had this znode.
     pub(crate) fn returning_item(&self, path: &ZnodePath, czxid: Zxid) -> Option<&ReturningItem> {
         let directory = path.parent()?;
-        let by_queue = &self.history.returning_items;
+        let by_queue = &self.observations.returning_items;
         let items = by_queue
             .get(&directory)
             .or_else(|| by_queue.get(&outer_directory(&directory)?))?;
@@ -231,7 +239,7 @@ impl ClusterState {
     /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.
     pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledLease)> {
         let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
-        self.history
+        self.observations
             .stalled_leases
             .iter()
             .filter(move |(_, stalled)| is_old(stalled.since))

@@ -14,7 +14,7 @@ use super::{Error, invalid, parse_pattern};
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
     pub journal_events: usize,
-    pub history_mib: usize,
+    pub values_mib: usize,
     pub connections: usize,
     pub streams_per_person: usize,
     pub sockets: usize,
@@ -28,7 +28,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             journal_events: 20_000,
-            history_mib: 16,
+            values_mib: 16,
             connections: 1_100,
             streams_per_person: 10,
             sockets: 2_000,
@@ -47,7 +47,7 @@ impl Limits {
             self.journal_events,
             100..=1_000_000,
         )?;
-        check_range("limits.history_mib", self.history_mib, 0..=10_000)?;
+        check_range("limits.values_mib", self.values_mib, 0..=10_000)?;
         check_range("limits.connections", self.connections, 1..=10_000)?;
         check_range(
             "limits.streams_per_person",

@@ -12,7 +12,7 @@ use zooscope_protocol::{
     Zxid,
 };
 
-use super::{Journal, Reader, ValueHistory};
+use super::{EarlierValues, Journal, Reader};
 use crate::clock;
 use crate::config::{Cluster, Limits};
 use crate::zookeeper::{Error, SessionHandle};
@@ -31,7 +31,7 @@ struct MirrorState {
     /// Held while the next revision is made from the newest one. Readers don't wait for it.
     publishing: Mutex<()>,
     journal: Journal,
-    values: ValueHistory,
+    values: EarlierValues,
     reader: Mutex<Option<Arc<Reader>>>,
     last_answer: Mutex<Option<Timestamp>>,
     scan_duration: Mutex<Option<Duration>>,
@@ -86,7 +86,7 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
         journal: Journal::new(limits.journal_events),
-        values: ValueHistory::new(limits.history_mib * 1024 * 1024),
+        values: EarlierValues::new(limits.values_mib * 1024 * 1024),
         reader: Mutex::default(),
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
@@ -131,7 +131,7 @@ impl Mirror {
     }
 
     /// The earlier values of changed znodes.
-    pub fn values(&self) -> &ValueHistory {
+    pub fn values(&self) -> &EarlierValues {
         &self.state.values
     }
 

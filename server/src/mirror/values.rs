@@ -9,7 +9,7 @@ use zooscope_protocol::ZnodePath;
 /// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
 /// faster than the mirror reads are missed. The values of a znode are dropped when the console may no longer read it.
 #[derive(Debug)]
-pub struct ValueHistory {
+pub struct EarlierValues {
     max_bytes: usize,
     values: Mutex<Values>,
 }
@@ -27,7 +27,7 @@ fn memory_bytes(path: &ZnodePath, value: &Record) -> usize {
     OVERHEAD_BYTES + 2 * path.as_str().len() + value.data.len()
 }
 
-impl ValueHistory {
+impl EarlierValues {
     pub(super) fn new(max_bytes: usize) -> Self {
         Self {
             max_bytes,
@@ -155,8 +155,8 @@ mod tests {
         tree
     }
 
-    fn versions(history: &ValueHistory, znode: &str) -> Vec<i32> {
-        history
+    fn versions(earlier: &EarlierValues, znode: &str) -> Vec<i32> {
+        earlier
             .get(&path(znode))
             .iter()
             .map(|value| value.stat.version)
@@ -165,27 +165,27 @@ mod tests {
 
     #[test]
     fn only_replaced_data_is_recorded() {
-        let history = ValueHistory::new(10_000);
+        let earlier = EarlierValues::new(10_000);
         let first = with_znode(&Tree::default(), "/a", 1, 0, b"one");
         let second = with_znode(&first, "/a", 1, 1, b"two");
         let third = with_znode(&second, "/a", 1, 4, b"three");
         let recreated = with_znode(&third, "/a", 9, 0, b"new");
-        history.record(&Tree::default(), &first);
+        earlier.record(&Tree::default(), &first);
         for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
-            history.record(before, after);
+            earlier.record(before, after);
         }
 
         assert_eq!(
-            versions(&history, "/a"),
+            versions(&earlier, "/a"),
             [1, 0],
             "the newest first, without the deleted znode"
         );
-        assert_eq!(&*history.get(&path("/a"))[0].data, b"two");
+        assert_eq!(&*earlier.get(&path("/a"))[0].data, b"two");
     }
 
     #[test]
     fn last_value_is_recorded_if_znode_was_changed() {
-        let history = ValueHistory::new(10_000);
+        let earlier = EarlierValues::new(10_000);
         let first = with_znode(
             &with_znode(&Tree::default(), "/a", 1, 0, b"one"),
             "/b",
@@ -194,15 +194,15 @@ mod tests {
             b"one",
         );
         let second = with_znode(&first, "/a", 1, 1, b"two");
-        history.record(&first, &second);
-        history.record(&second, &Tree::default());
-        assert_eq!(versions(&history, "/a"), [1, 0]);
-        assert_eq!(versions(&history, "/b"), [0; 0], "it never changed");
+        earlier.record(&first, &second);
+        earlier.record(&second, &Tree::default());
+        assert_eq!(versions(&earlier, "/a"), [1, 0]);
+        assert_eq!(versions(&earlier, "/b"), [0; 0], "it never changed");
     }
 
     #[test]
     fn values_of_a_private_znode_are_dropped() {
-        let history = ValueHistory::new(10_000);
+        let earlier = EarlierValues::new(10_000);
         let paths = ["/a", "/c"];
         let with_version = |version| {
             paths.iter().fold(Tree::default(), |tree, znode| {
@@ -210,7 +210,7 @@ mod tests {
             })
         };
 
-        history.record(&with_version(0), &with_version(1));
+        earlier.record(&with_version(0), &with_version(1));
 
         let mut private = with_version(1);
         private.put(
@@ -220,15 +220,15 @@ mod tests {
                 ..Record::default()
             },
         );
-        history.record(&with_version(1), &private);
+        earlier.record(&with_version(1), &private);
 
-        assert_eq!(paths.map(|znode| versions(&history, znode).len()), [0, 1]);
-        assert_eq!(history.values.lock().oldest, [path("/c")]);
+        assert_eq!(paths.map(|znode| versions(&earlier, znode).len()), [0, 1]);
+        assert_eq!(earlier.values.lock().oldest, [path("/c")]);
     }
 
     #[test]
     fn oldest_values_are_dropped_first() {
-        let history = ValueHistory::new(3 * 1_500);
+        let earlier = EarlierValues::new(3 * 1_500);
         let mut tree = with_znode(
             &with_znode(&Tree::default(), "/a", 1, 0, &[0; 1_000]),
             "/b",
@@ -246,12 +246,12 @@ mod tests {
                 version,
                 &[0; 1_000],
             );
-            history.record(&tree, &next);
+            earlier.record(&tree, &next);
             tree = next;
         }
 
-        assert_eq!(versions(&history, "/a"), [0; 0]);
-        assert_eq!(versions(&history, "/b"), [4, 3, 2]);
-        assert!(history.values.lock().bytes <= 3 * 1_500);
+        assert_eq!(versions(&earlier, "/a"), [0; 0]);
+        assert_eq!(versions(&earlier, "/b"), [4, 3, 2]);
+        assert!(earlier.values.lock().bytes <= 3 * 1_500);
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn contended_locks(
 
 pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, lock) in contended_locks(state) {
-        let Some(tenure) = state.history.tenures.get(path) else {
+        let Some(tenure) = state.observations.tenures.get(path) else {
             continue;
         };
 

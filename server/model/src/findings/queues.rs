@@ -5,8 +5,8 @@ use zooscope_protocol::{
 };
 
 use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
-use crate::history::{QueueFlow, ReturningItem};
 use crate::members::MemberKind;
+use crate::observations::{QueueFlow, ReturningItem};
 use crate::recipes::{DetectedQueue, TakenItems};
 use crate::state::ClusterState;
 
@@ -33,7 +33,7 @@ fn queue_finding(
 pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
-    for (path, orphans) in &state.history.orphans {
+    for (path, orphans) in &state.observations.orphans {
         let old = orphans
             .iter()
             .filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
@@ -77,7 +77,7 @@ fn queues_with_work(
         Some((
             path,
             queue.as_ref(),
-            state.history.flows.get(path)?.as_ref(),
+            state.observations.flows.get(path)?.as_ref(),
         ))
     })
 }
@@ -241,7 +241,7 @@ fn describe_consumer(state: &ClusterState, claim: &Stat) -> String {
 
 /// Items that consumers take and return again and again.
 pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, items) in &state.history.returning_items {
+    for (path, items) in &state.observations.returning_items {
         let Some(queue) = state.queue(path) else {
             continue;
         };
@@ -319,7 +319,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
         .queue(&queue_path)
         .filter(|queue| queue.items == *path)?;
 
-    let flow = state.history.flows.get(&queue_path)?;
+    let flow = state.observations.flows.get(&queue_path)?;
     let directory = state.tree.get(&queue.items)?;
     let bytes = list_bytes(directory);
     let item_bytes = bytes

@@ -15,9 +15,9 @@ use zooscope_protocol::{
 
 use super::Revision;
 use crate::catalog::Catalog;
-use crate::history::{History, StalledLease, Tenure};
 use crate::holders::HolderRule;
 use crate::members::Declarations;
+use crate::observations::{Observations, StalledLease, Tenure};
 use crate::recipes::{DetectedLock, outer_directory};
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
@@ -93,8 +93,8 @@ impl RecordedChanges {
             .into_iter()
             .map(|difference| difference.path)
             .collect();
-        let old = &before.history;
-        let new = &after.history;
+        let old = &before.observations;
+        let new = &after.observations;
         let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
         let locks = locks
             .chain(changed_entries(&old.idle_locks, &new.idle_locks))
@@ -162,9 +162,9 @@ impl RecordedZnode {
 
         let contender = state.contender(path);
         let lock = contender.as_ref().map(|(lock, ..)| lock);
-        let tenure = lock.and_then(|lock| state.history.tenures.get(lock));
+        let tenure = lock.and_then(|lock| state.observations.tenures.get(lock));
         let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
-        let stalled = lock.and_then(|lock| state.history.stalled_leases.get(lock));
+        let stalled = lock.and_then(|lock| state.observations.stalled_leases.get(lock));
         let stalled = stalled.filter(|stalled| stalled.lease == *path);
 
         Some(Self {
@@ -234,7 +234,7 @@ impl Revision {
                 znodes: tree.len(),
                 ..info
             },
-            history: recorded_history(&tree, &catalog, &znodes),
+            observations: recorded_observations(&tree, &catalog, &znodes),
             session_report: Arc::new(session_report),
             queue_samples: queues
                 .into_iter()
@@ -252,12 +252,12 @@ impl Revision {
     }
 }
 
-fn recorded_history(
+fn recorded_observations(
     tree: &Tree,
     catalog: &Catalog,
     znodes: &BTreeMap<ZnodePath, RecordedZnode>,
-) -> History {
-    let mut history = History::default();
+) -> Observations {
+    let mut observations = Observations::default();
     for (path, lock) in &catalog.locks {
         let Some(directory) = catalog.directory(tree, path) else {
             continue;
@@ -272,7 +272,7 @@ fn recorded_history(
                 since,
                 seen: seen.is_some(),
             };
-            history.tenures.insert(path.clone(), tenure);
+            observations.tenures.insert(path.clone(), tenure);
         }
 
         let first = lock.rule.waiters(&directory, 1).pop();
@@ -284,7 +284,7 @@ fn recorded_history(
             },
         )) = first
         {
-            history.stalled_leases.insert(
+            observations.stalled_leases.insert(
                 path.clone(),
                 StalledLease {
                     lease,
@@ -295,7 +295,7 @@ fn recorded_history(
         }
     }
 
-    history
+    observations
 }
 
 /// The keys whose values differ, with the old and the new value.

@@ -50,7 +50,11 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
             .full()
             .directory(path)
             .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some());
-    let tenure = revision.history.tenures.get(path).filter(|_| !has_ended);
+    let tenure = revision
+        .observations
+        .tenures
+        .get(path)
+        .filter(|_| !has_ended);
 
     Lock {
         path: path.clone(),

@@ -27,7 +27,11 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let queue = revision.queue(path)?;
     // These would reveal how many items are hidden, and when they came.
     let has_hidden = revision.hidden_children(&queue.items) > 0;
-    let flow = revision.history.flows.get(path).filter(|_| !has_hidden);
+    let flow = revision
+        .observations
+        .flows
+        .get(path)
+        .filter(|_| !has_hidden);
 
     Some(Queue {
         path: path.clone(),

@@ -20,7 +20,7 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct History {
+pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
     /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
@@ -97,7 +97,7 @@ pub(crate) struct Change<'a> {
     pub(crate) is_complete: bool,
 }
 
-impl History {
+impl Observations {
     pub(crate) fn update(&mut self, change: &Change<'_>) {
         let Change {
             catalog, changed, ..
