@@ -131,7 +131,7 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
         client: None,
         holds: Vec::new(),
         waits: Vec::new(),
-        behind: 0,
+        blocked_total: 0,
         root: edges.iter().all(|(waiter, ..)| waiter != session),
         deadlocked: false,
     };

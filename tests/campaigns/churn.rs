@@ -19,7 +19,7 @@ const LOCKS: [(&str, &str, usize); 4] = [
 
 /// Path, holders and waiters.
 fn summary(lock: &Lock) -> (String, u32, u32) {
-    (lock.path.to_string(), lock.held_by, lock.blocked)
+    (lock.path.to_string(), lock.held_by, lock.waiter_count)
 }
 
 async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {

@@ -26,7 +26,7 @@ async fn mutex_passes_to_next_waiter() {
 
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::Mutex, 1, 3)
     );
     assert!(
@@ -63,7 +63,7 @@ async fn mutex_passes_to_next_waiter() {
 
     let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!(
-        (idle.kind, idle.held_by, idle.blocked),
+        (idle.kind, idle.held_by, idle.waiter_count),
         (LockKind::Mutex, 0, 0),
         "idle locks are shown"
     );
@@ -86,7 +86,7 @@ async fn reentrant_mutex_has_one_member() {
 
     for _ in 0..2 {
         let lock = fixture.verified_lock(path).await;
-        assert_eq!((lock.held_by, lock.blocked), (1, 1));
+        assert_eq!((lock.held_by, lock.waiter_count), (1, 1));
         peer.release(&names[0]).await.unwrap();
         assert_eq!(
             peer.wait_for_state(&names[0], ObjectState::Holding)
@@ -120,7 +120,7 @@ async fn two_threads_of_one_client_do_not_deadlock() {
     .await;
 
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.held_by, lock.blocked), (1, 1));
+    assert_eq!((lock.held_by, lock.waiter_count), (1, 1));
     for body in lock.holders.iter().chain(&lock.waiters) {
         assert_eq!(body.session.unwrap().to_string(), session);
     }
@@ -216,7 +216,7 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
 
     let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!(
-        (lock.kind, lock.capacity, lock.held_by, lock.blocked),
+        (lock.kind, lock.capacity, lock.held_by, lock.waiter_count),
         (LockKind::Semaphore, Some(1), 1, 2)
     );
     assert!(
@@ -246,7 +246,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
     queue_for_leases(fixture, path, &names[..2], 2).await;
 
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 0));
+    assert_eq!((lock.held_by, lock.waiter_count), (2, 0));
     queue_for_leases(fixture, path, &names[2..], 0).await;
 
     let lock = wait_for_pending_lease(fixture, path).await;
@@ -282,7 +282,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
 
     fixture.hand_over(&names[1], &[&names[2]]).await;
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 2));
+    assert_eq!((lock.held_by, lock.waiter_count), (2, 2));
 
     peer.command(json!({"do": "end", "client": names[0]})).await;
     peer.wait_for_state(&names[3], ObjectState::Holding).await;
@@ -301,7 +301,10 @@ async fn semaphore_capacity_follows_shared_count() {
     queue_for_leases(fixture, path, &names, 1).await;
 
     let lock = wait_for_pending_lease(fixture, path).await;
-    assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 2));
+    assert_eq!(
+        (lock.capacity, lock.held_by, lock.waiter_count),
+        (Some(1), 1, 2)
+    );
     fixture.assert_not_recognised("/curator/size").await;
     peer.command(json!({"do": "resize", "object": names[0], "leases": 2}))
         .await;
@@ -310,7 +313,7 @@ async fn semaphore_capacity_follows_shared_count() {
     // Only the third client's pending lease shows that the semaphore is full.
     eventually("two hold and one waits", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await;
-        let state = (lock.capacity, lock.held_by, lock.blocked);
+        let state = (lock.capacity, lock.held_by, lock.waiter_count);
         if state == (Some(2), 2, 1) {
             Ok(())
         } else {
@@ -371,7 +374,7 @@ async fn read_write_lock_orders_readers_and_writers() {
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::ReadWrite, 2, 4)
     );
     assert_eq!(contender_names(&lock), names);
@@ -426,7 +429,7 @@ async fn downgraded_writer_holds_twice() {
     let lock = fixture.verified_lock(path).await;
     let modes: Vec<_> = lock.holders.iter().map(|member| member.mode).collect();
     assert_eq!(
-        (modes, lock.held_by, lock.blocked),
+        (modes, lock.held_by, lock.waiter_count),
         (vec![LockMode::Write, LockMode::Read], 2, 1)
     );
 
@@ -439,7 +442,7 @@ async fn downgraded_writer_holds_twice() {
     );
 
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 0));
+    assert_eq!((lock.held_by, lock.waiter_count), (2, 0));
     assert_states(&lock.holders, MemberState::Holding);
 }
 
@@ -569,7 +572,7 @@ async fn group_members_are_present() {
 
     let lock = fixture.wait_for_order(path, &names, &[]).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::Group, 3, 0)
     );
     assert!(

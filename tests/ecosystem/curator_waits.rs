@@ -35,6 +35,6 @@ async fn concurrent_readers_both_hold() {
     }
 
     let lock = matching_lock(&fixture.console, &peer, "/shared").await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 0));
+    assert_eq!((lock.held_by, lock.waiter_count), (2, 0));
     assert_no_deadlock(&fixture, &[]).await;
 }

@@ -116,7 +116,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
     fixture
         .console()
-        .wait_for_lock(paths[0], |lock| lock.blocked == 1)
+        .wait_for_lock(paths[0], |lock| lock.waiter_count == 1)
         .await;
 
     let session = fixture

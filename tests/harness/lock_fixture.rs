@@ -203,7 +203,7 @@ impl LockFixture {
 
         let lock = self.verified_lock(path).await;
         assert_eq!(
-            (lock.kind, lock.held_by, lock.blocked),
+            (lock.kind, lock.held_by, lock.waiter_count),
             (LockKind::Barrier, 0, 2)
         );
         assert!(
@@ -226,7 +226,7 @@ impl LockFixture {
 
         let lock = self.verified_lock(path).await;
         assert_eq!(
-            (lock.kind, lock.held_by, lock.blocked),
+            (lock.kind, lock.held_by, lock.waiter_count),
             (LockKind::Barrier, 3, 0)
         );
 

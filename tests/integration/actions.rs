@@ -12,7 +12,7 @@ use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
     console
-        .wait_for_lock(path, |lock| lock.held_by > 0 && lock.blocked == count)
+        .wait_for_lock(path, |lock| lock.held_by > 0 && lock.waiter_count == count)
         .await
 }
 

@@ -47,7 +47,7 @@ async fn bodies_match_api_contract() {
         let page = get("/clusters/test/locks").await;
         assert_has(&page, "revision total items next");
         match (&page["items"][0], console.queue("/app/queue").await) {
-            (lock, Some(_)) if lock["blocked"] == 1 => Ok(lock.clone()),
+            (lock, Some(_)) if lock["waiter_count"] == 1 => Ok(lock.clone()),
             other => Err(format!("{other:?}")),
         }
     })
@@ -55,7 +55,7 @@ async fn bodies_match_api_contract() {
 
     assert_has(
         &lock,
-        "path kind recipe confidence capacity holders waiters blocked held_ms longest_wait_ms findings",
+        "path kind recipe confidence capacity holders waiters waiter_count held_ms longest_wait_ms findings",
     );
     assert_eq!(
         (&lock["path"], &lock["kind"], &lock["confidence"]),

@@ -43,7 +43,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
 
     let lock = fixture
         .console()
-        .wait_for_lock(path, |lock| lock.blocked == 1)
+        .wait_for_lock(path, |lock| lock.waiter_count == 1)
         .await;
     let waiter = &lock.waiters[0];
     let refused = fixture

@@ -45,7 +45,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
     fixture
         .console
-        .wait_for_lock("/a", |lock| lock.blocked == 2)
+        .wait_for_lock("/a", |lock| lock.waiter_count == 2)
         .await;
 
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;
@@ -249,7 +249,7 @@ async fn diamond_of_waiters_is_not_a_deadlock() {
         .iter()
         .find(|node| node.session.to_string() == p1)
         .unwrap();
-    assert_eq!((first.behind, first.root), (2, true), "{graph:?}");
+    assert_eq!((first.blocked_total, first.root), (2, true), "{graph:?}");
     assert_eq!(get_deadlocks(&fixture).await, Vec::new());
 
     assert!(

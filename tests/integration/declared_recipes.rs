@@ -107,7 +107,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         (lock.recipe.to_string().as_str(), lock.confidence),
         ("declared.billing", Confidence::Declared)
     );
-    assert_eq!((lock.held_by, lock.blocked), (1, 1));
+    assert_eq!((lock.held_by, lock.waiter_count), (1, 1));
     assert_eq!(
         lock.holders[0].session.unwrap().to_string(),
         zookeeper::session_id(&first)
@@ -119,7 +119,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         .await
         .expect("an empty directory is a lock too")
         .lock;
-    assert_eq!((idle.held_by, idle.blocked), (0, 0));
+    assert_eq!((idle.held_by, idle.waiter_count), (0, 0));
 
     let again = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(

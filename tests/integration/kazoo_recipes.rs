@@ -26,7 +26,7 @@ async fn lock_passes_to_next_waiter() {
 
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::Mutex, 1, 3)
     );
     assert!(
@@ -60,7 +60,7 @@ async fn lock_passes_to_next_waiter() {
 
     let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!(
-        (idle.kind, idle.held_by, idle.blocked),
+        (idle.kind, idle.held_by, idle.waiter_count),
         (LockKind::Mutex, 0, 0),
         "idle locks are shown"
     );
@@ -119,7 +119,7 @@ async fn read_write_lock_orders_readers_and_writers() {
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::ReadWrite, 2, 3)
     );
     assert_eq!(
@@ -152,7 +152,7 @@ async fn read_write_lock_orders_readers_and_writers() {
 
     let lock = fixture.verified_lock(path).await;
     assert_eq!(
-        (lock.held_by, lock.blocked, lock.holders[0].mode),
+        (lock.held_by, lock.waiter_count, lock.holders[0].mode),
         (1, 2, LockMode::Write)
     );
 
@@ -196,7 +196,7 @@ async fn semaphore_includes_its_inner_lock() {
         .into_iter()
         .map(|text| text.trim_start_matches("b'").trim_end_matches('\''));
     assert_eq!(identities(&lock.waiters), waiters.collect::<Vec<_>>());
-    assert_eq!((lock.held_by, lock.blocked), (2, 3));
+    assert_eq!((lock.held_by, lock.waiter_count), (2, 3));
 
     let [first, second] = [0, 1].map(|index| &lock.waiters[index]);
     assert_eq!(
@@ -369,7 +369,7 @@ async fn party_is_a_group() {
         let members: Vec<_> = names.iter().map(String::as_str).collect();
         let lock = fixture.wait_for_order(path, &members, &[]).await;
         assert_eq!(
-            (lock.kind, lock.held_by, lock.blocked),
+            (lock.kind, lock.held_by, lock.waiter_count),
             (LockKind::Group, 3, 0)
         );
         assert!(
@@ -418,7 +418,7 @@ async fn lease_outlives_session() {
 
     let lock = fixture.wait_for_order(path, &[&names[0]], &[]).await;
     assert_eq!(
-        (lock.kind, lock.held_by, lock.blocked),
+        (lock.kind, lock.held_by, lock.waiter_count),
         (LockKind::Lease, 1, 0)
     );
     assert!(

@@ -38,13 +38,13 @@ async fn unknown_lock_is_found_by_its_watches() {
     .lock;
 
     assert_eq!(
-        (lock.kind, lock.confidence, lock.blocked),
+        (lock.kind, lock.confidence, lock.waiter_count),
         (LockKind::Mutex, Confidence::Likely, 3)
     );
 
     drop(killed);
     peer.wait_for_state("second", ObjectState::Holding).await;
-    assert_eq!(matching_lock(console, &peer, path).await.blocked, 2);
+    assert_eq!(matching_lock(console, &peer, path).await.waiter_count, 2);
 
     peer.release("second").await.unwrap();
     peer.wait_for_state("third", ObjectState::Holding).await;
@@ -76,7 +76,7 @@ async fn zookeeper_client_lock_is_recognised() {
 
     let lock = fixture
         .console
-        .wait_for_lock("/z/lock", |lock| lock.blocked == 1)
+        .wait_for_lock("/z/lock", |lock| lock.waiter_count == 1)
         .await;
     assert!(
         lock.recipe.0.contains(&"zookeeper-client.Lock".to_owned()),

@@ -51,7 +51,11 @@ async fn released_semaphore_lease_passes_to_next() {
     fixture.release_lost_lock(path, old).await;
 
     let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 1), "all leases are used");
+    assert_eq!(
+        (lock.held_by, lock.waiter_count),
+        (2, 1),
+        "all leases are used"
+    );
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
     fixture.release_lost_lock(path, old).await;
@@ -257,7 +261,7 @@ async fn evict_releases_all_locks_of_session() {
     for path in &paths {
         fixture
             .console()
-            .wait_for_lock(path, |lock| lock.blocked == 1)
+            .wait_for_lock(path, |lock| lock.waiter_count == 1)
             .await;
     }
 

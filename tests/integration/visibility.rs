@@ -77,7 +77,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             .as_array()
             .unwrap()
             .iter()
-            .all(|lock| lock["blocked"] == 1);
+            .all(|lock| lock["waiter_count"] == 1);
         if locks["total"] == 3 && queues["total"] == 3 && found && blocked {
             Ok(())
         } else {
@@ -391,7 +391,7 @@ async fn plan_hides_masked_data() {
 
     let lock = bob
         .wait_for_lock("/masked/lock", |lock| {
-            lock.held_by == 1 && lock.blocked == 1
+            lock.held_by == 1 && lock.waiter_count == 1
         })
         .await;
 

@@ -61,7 +61,7 @@ async fn assert_locks_work(fixture: &LockFixture) {
         .queue_contenders("/lock", &["Lock"; 3], json!({}))
         .await;
     let lock = fixture.verified_lock("/lock").await;
-    assert_eq!((lock.held_by, lock.blocked), (1, 2));
+    assert_eq!((lock.held_by, lock.waiter_count), (1, 2));
 
     fixture.hand_over(&names[0], &[&names[1]]).await;
     fixture

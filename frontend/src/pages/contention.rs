@@ -317,13 +317,17 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
             .map_or(Level::Ok, |lock| worst_level(&lock.findings))
     };
 
-    let is_idle = Memo::new(move |_| lock.read().as_ref().is_none_or(|lock| lock.blocked == 0));
+    let is_idle = Memo::new(move |_| {
+        lock.read()
+            .as_ref()
+            .is_none_or(|lock| lock.waiter_count == 0)
+    });
     // A lock without contenders may not exist any more.
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
     let cells = view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
         <td class="right" data-label="Held for">{time_held(lock)}</td>
-        <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.blocked)))}</td>
+        <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.waiter_count)))}</td>
         <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     };
 

@@ -296,9 +296,9 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let second_line = move || {
         info.with(|node| match node {
             Some(node) if node.deadlocked => {
-                format!("deadlock · {}", text::blocked_count(node.behind))
+                format!("deadlock · {}", text::blocked_count(node.blocked_total))
             }
-            Some(node) if node.behind > 0 => text::blocked_count(node.behind),
+            Some(node) if node.blocked_total > 0 => text::blocked_count(node.blocked_total),
             Some(node) => node
                 .client
                 .clone()

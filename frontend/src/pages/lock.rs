@@ -70,7 +70,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let facts = move || {
         lock.read().as_ref().map(|lock| {
             let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
-            let blocked = (lock.blocked > 0).then(|| text::waiting_and_blocked(lock.blocked, lock.behind));
+            let blocked = (lock.waiter_count > 0).then(|| text::waiting_and_blocked(lock.waiter_count, lock.blocked_total));
             view! {
                 {recipe_facts(text::lock_kind(lock.kind), &lock.recipe, lock.confidence)}
                 {(!several_holders.is_empty()).then(|| view! { <span>{several_holders}</span> })}
@@ -143,7 +143,7 @@ fn member_list(
     let all = RwSignal::new(false);
     let holders = view.select(|detail: &LockDetail| detail.holders.clone());
     let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
-    let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.blocked));
+    let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.waiter_count));
     let held_by = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.held_by));
     let several_holders = Memo::new(move |_| held_by.get() > 1);
 

@@ -44,7 +44,8 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
 
         let is_root_blocker = move |lock: &Lock| {
             let mut sessions = lock.holders.iter().filter_map(|holder| holder.session);
-            lock.blocked > 0 && roots.with(|roots| sessions.any(|session| roots.contains(&session)))
+            lock.waiter_count > 0
+                && roots.with(|roots| sessions.any(|session| roots.contains(&session)))
         };
 
         let badge = move || {
@@ -64,12 +65,14 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     }),
     Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
     Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
-        highlighted(lock, |lock| format_number(u64::from(lock.blocked)))
+        highlighted(lock, |lock| format_number(u64::from(lock.waiter_count)))
     })
     .narrow("", " waiting"),
-    Column::new("c-behind right num strong", "Blocked", |lock: Row<Lock>| {
-        highlighted(lock, |lock| format_number(u64::from(lock.behind)))
-    })
+    Column::new(
+        "c-blocked-total right num strong",
+        "Blocked",
+        |lock: Row<Lock>| highlighted(lock, |lock| format_number(u64::from(lock.blocked_total))),
+    )
     .hint(text::TOTAL_BLOCKED_HINT),
     Column::new("c-wait right", "Longest wait", longest_wait).narrow("longest ", ""),
     Column::new("c-next soft fill", "Next in line", |lock| {
@@ -98,7 +101,7 @@ pub(crate) fn Locks() -> impl IntoView {
     // Root blockers come from the wait graph. Subscribe only if any client waits.
     let contended = data
         .view
-        .select(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0));
+        .select(|list: &LockList| list.rows.iter().any(|lock| lock.waiter_count > 0));
     let waits = use_view(move || contended.get().then_some(View::Waits));
     provide_context(RootBlockers(waits.select(move |graph: &WaitGraph| {
         graph
@@ -131,7 +134,7 @@ pub(crate) fn Locks() -> impl IntoView {
                 .cloned()
         },
         page: Page::Lock,
-        row_class: |lock| match (lock.held_since, lock.blocked) {
+        row_class: |lock| match (lock.held_since, lock.waiter_count) {
             (None, 0) => "free uncontended",
             (Some(_), 0) => "uncontended",
             (None, _) => "free",

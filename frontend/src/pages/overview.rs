@@ -98,7 +98,7 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
 
     let counts = [
         text::many(u64::from(summary.locks), "lock", "locks"),
-        text::clients_wait(summary.blocked),
+        text::clients_wait(summary.waiter_count),
         text::many(u64::from(summary.queues), "queue", "queues"),
         text::many(summary.items, "item", "items"),
     ];

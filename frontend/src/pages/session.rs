@@ -54,7 +54,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         let has_waits = session
             .read()
             .as_ref()
-            .is_some_and(|session| session.behind > 0 || !session.waits.is_empty());
+            .is_some_and(|session| session.blocked_total > 0 || !session.waits.is_empty());
         let href = route
             .link(Page::Waits)
             .with("session", &session_id.to_string())
@@ -126,7 +126,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
             {figure("Timeout", None, text_of(session, timeout))}
-            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, |session| format_number(u64::from(session.behind))))}
+            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, |session| format_number(u64::from(session.blocked_total))))}
             {figure("Ephemerals", None, text_of(session, |session| format_number(u64::from(session.ephemerals))))}
             {figure("Oldest znode", None, elapsed(oldest))}
         </dl>
@@ -170,7 +170,7 @@ fn membership_section(
         };
 
         let blocked = move || {
-            let count = membership.read().as_ref()?.blocked;
+            let count = membership.read().as_ref()?.waiter_count;
             (holding && count > 0)
                 .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };

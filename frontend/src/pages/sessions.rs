@@ -72,10 +72,12 @@ const COLUMNS: &[Column<Row<Session>>] = &[
         lock_paths(session, |session| &session.waits)
     }),
     Column::new(
-        "c-behind right num",
+        "c-blocked-total right num",
         "Blocked sessions",
         |session: Row<Session>| {
-            highlighted(session, |session| format_number(u64::from(session.behind)))
+            highlighted(session, |session| {
+                format_number(u64::from(session.blocked_total))
+            })
         },
     )
     .hint(text::TOTAL_BLOCKED_HINT)

@@ -58,15 +58,15 @@ pub fn blocked_count(count: u32) -> String {
     format!("{} blocked", format_number(u64::from(count)))
 }
 
-pub fn waiting_and_blocked(blocked: u32, behind: u32) -> String {
-    if behind > blocked {
+pub fn waiting_and_blocked(waiter_count: u32, blocked_total: u32) -> String {
+    if blocked_total > waiter_count {
         format!(
             "{}, {} blocked in total",
-            clients_wait(blocked),
-            format_number(u64::from(behind))
+            clients_wait(waiter_count),
+            format_number(u64::from(blocked_total))
         )
     } else {
-        clients_wait(blocked)
+        clients_wait(waiter_count)
     }
 }
 

@@ -58,7 +58,7 @@ pub(crate) enum ReaderRule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct LockCounts {
     pub(crate) held_by: u32,
-    pub(crate) blocked: u32,
+    pub(crate) waiter_count: u32,
     /// When the first waiter queued.
     pub(crate) waiting_since: Option<Timestamp>,
 }
@@ -91,7 +91,7 @@ impl HolderRule {
             return LockCounts::default();
         };
         let mut counts = contenders.counts();
-        if counts.blocked > 0 && counts.waiting_since.is_none() {
+        if counts.waiter_count > 0 && counts.waiting_since.is_none() {
             counts.waiting_since = contenders.waiters(1).first().map(|member| member.created);
         }
         counts
@@ -420,7 +420,7 @@ impl Contenders for OrderedLock<'_> {
         let held = all.min(self.max_holders);
         LockCounts {
             held_by: saturating_u32(held),
-            blocked: saturating_u32(all - held),
+            waiter_count: saturating_u32(all - held),
             waiting_since: None,
         }
     }

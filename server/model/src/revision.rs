@@ -103,7 +103,9 @@ impl Revision {
         // The leases of a semaphore may be persistent, which matters once they are old.
         let mut locks = self.catalog.locks.values();
         let depends_on_time = self.queues().next().is_some()
-            || locks.any(|lock| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore);
+            || locks.any(|lock| {
+                lock.counts.waiter_count > 0 || lock.rule == HolderRule::KazooSemaphore
+            });
         if self.info.status != ClusterStatus::Live || !depends_on_time {
             return None;
         }

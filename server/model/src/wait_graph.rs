@@ -137,7 +137,7 @@ impl WaitAnalysis {
                     .map(str::to_owned),
                 holds: self.lock_paths(session.holds.iter().copied()),
                 waits: self.lock_paths(session.waits.iter().map(|(lock, _)| *lock)),
-                behind: blocked,
+                blocked_total: blocked,
                 root: !waits(*index) && blocked > 0,
                 deadlocked: deadlocked.contains(index),
             }

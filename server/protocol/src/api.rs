@@ -160,7 +160,7 @@ pub struct ClientSessionBody {
     /// The number of its ephemeral znodes.
     pub ephemerals: u32,
     /// The number of contenders that wait for it, directly or through other sessions.
-    pub behind: u32,
+    pub blocked_total: u32,
 }
 
 /// The answer to `GET /clusters/C/sessions/at`.
@@ -489,7 +489,7 @@ impl ClientSessionBody {
             holds: session.holds,
             waits: session.waits,
             ephemerals: session.ephemerals,
-            behind: session.behind,
+            blocked_total: session.blocked_total,
         }
     }
 }

@@ -31,9 +31,9 @@ pub struct Lock {
     /// The number of all holders.
     pub held_by: u32,
     /// The number of all waiters.
-    pub blocked: u32,
+    pub waiter_count: u32,
     /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
-    pub behind: u32,
+    pub blocked_total: u32,
     /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
@@ -274,13 +274,13 @@ impl Lock {
         let since = |time: Option<Timestamp>| time.map_or(i64::MAX, |time| time.0);
         let held = since(self.held_since);
         let waiting = since(self.waiting_since);
-        let behind = -i64::from(self.behind);
-        let blocked = -i64::from(self.blocked);
+        let blocked_total = -i64::from(self.blocked_total);
+        let waiter_count = -i64::from(self.waiter_count);
 
         match sort {
-            LockSort::Blocked => [behind, blocked, held],
-            LockSort::Held => [held, behind, blocked],
-            LockSort::Waiting => [waiting, behind, blocked],
+            LockSort::Blocked => [blocked_total, waiter_count, held],
+            LockSort::Held => [held, blocked_total, waiter_count],
+            LockSort::Waiting => [waiting, blocked_total, waiter_count],
             LockSort::Path => [0; 3],
         }
     }

@@ -21,7 +21,7 @@ pub struct Session {
     /// The number of its ephemeral znodes, which are deleted when it ends.
     pub ephemerals: u32,
     /// The number of contenders that wait for it, directly or through other sessions.
-    pub behind: u32,
+    pub blocked_total: u32,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,
 }
@@ -73,7 +73,7 @@ impl Session {
     /// The order of two sessions in a list: those that block the most first, then those that wait, then by age.
     pub fn order(&self, other: &Self) -> Ordering {
         let key = |session: &Self| {
-            let behind = session.behind;
+            let behind = session.blocked_total;
             let waits = session.waits.len();
             (
                 std::cmp::Reverse(behind),

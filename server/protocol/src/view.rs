@@ -174,7 +174,7 @@ pub struct Overview {
     /// The number of locks with waiting clients.
     pub contended: u32,
     /// The number of contenders that wait for a lock.
-    pub blocked: u32,
+    pub waiter_count: u32,
     pub queues: u32,
     /// The number of items in all queues.
     pub items: u64,
@@ -213,7 +213,7 @@ pub struct Victim {
     /// The znode with which it holds the lock.
     pub member: ZnodePath,
     /// The number of contenders that wait for all locks of its session.
-    pub behind: u32,
+    pub blocked_total: u32,
     /// Why it was chosen, as a sentence.
     pub sentence: String,
 }
@@ -331,7 +331,7 @@ pub struct LockMembership {
     pub kind: LockKind,
     pub member: Member,
     /// The number of contenders that wait for the lock.
-    pub blocked: u32,
+    pub waiter_count: u32,
 }
 
 /// The wait-for graph of the sessions.
@@ -362,7 +362,7 @@ pub struct WaitNode {
     /// The locks for which it waits.
     pub waits: Vec<ZnodePath>,
     /// The number of contenders that wait for it, directly or through other sessions.
-    pub behind: u32,
+    pub blocked_total: u32,
     /// Whether it is a root blocker: others wait for it, but it does not wait.
     pub root: bool,
     /// Whether it is part of a deadlock.

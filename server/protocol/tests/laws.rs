@@ -71,7 +71,7 @@ prop_compose! {
         recipe in vec("[a-z]{1,4}", 1..3),
         capacity in option::of(0..9_u32),
         holders in vec(member(), 0..3),
-        blocked in 0..4_u32,
+        waiter_count in 0..4_u32,
         held_since in option::of(time()),
         waiting_since in option::of(time()),
         held_seen in any::<bool>(),
@@ -84,8 +84,8 @@ prop_compose! {
             capacity,
             held_by: u32::try_from(holders.len()).unwrap(),
             holders,
-            blocked,
-            behind: blocked,
+            waiter_count,
+            blocked_total: waiter_count,
             held_since,
             held_seen,
             waiting_since,
@@ -109,7 +109,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    fn session()(id in 0..6_i64, behind in 0..3_u32, waits in vec(path(), 0..2), since in time(), client in option::of("[a-z]{1,3}")) -> Session {
+    fn session()(id in 0..6_i64, blocked_total in 0..3_u32, waits in vec(path(), 0..2), since in time(), client in option::of("[a-z]{1,3}")) -> Session {
         Session {
             session: SessionId(id),
             client_info: ClientInfo { client, ..ClientInfo::default() },
@@ -117,7 +117,7 @@ prop_compose! {
             holds: Vec::new(),
             waits,
             ephemerals: 1,
-            behind,
+            blocked_total,
             since,
         }
     }

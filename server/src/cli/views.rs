@@ -187,7 +187,7 @@ fn locks(mut page: Page<LockBody>) -> String {
             cell(lock.kind),
             holder(&lock),
             held,
-            cell(lock.blocked),
+            cell(lock.waiter_count),
             longest_wait,
         ]
     };

@@ -382,7 +382,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
             "lock_waiters",
             "Clients that wait for this lock",
             &labels,
-            f64::from(lock.blocked),
+            f64::from(lock.waiter_count),
         );
 
         let held = lock.held_since.map_or(0.0, age);

@@ -24,7 +24,7 @@ pub(crate) fn contended_locks(
             lock.kind,
             LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
         );
-        changes_hands && lock.counts.blocked > 0
+        changes_hands && lock.counts.waiter_count > 0
     })
 }
 
@@ -150,7 +150,7 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
             continue;
         }
 
-        let severity = if lock.counts.blocked > 0 {
+        let severity = if lock.counts.waiter_count > 0 {
             Severity::Warn
         } else {
             Severity::Info
@@ -191,7 +191,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
         .catalog
         .locks
         .iter()
-        .filter(|(_, lock)| lock.counts.blocked > 0)
+        .filter(|(_, lock)| lock.counts.waiter_count > 0)
     {
         let Some(directory) = state.directory(path) else {
             continue;

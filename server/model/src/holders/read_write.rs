@@ -102,7 +102,7 @@ impl Contenders for ReadWrite<'_> {
 
         LockCounts {
             held_by: saturating_u32(held),
-            blocked: saturating_u32(blocked),
+            waiter_count: saturating_u32(blocked),
             waiting_since: None,
         }
     }

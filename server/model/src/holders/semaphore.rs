@@ -104,7 +104,7 @@ impl Contenders for Semaphore<'_> {
 
         LockCounts {
             held_by: saturating_u32(leases - usize::from(self.pending().is_some())),
-            blocked: saturating_u32(queued),
+            waiter_count: saturating_u32(queued),
             // The first waiter has been waiting since it queued, not since it created its lease.
             waiting_since: self.first_queued().map(|first| first.ctime),
         }

@@ -132,7 +132,7 @@ impl<'a> LockMember<'a> {
     /// Compares the holder with the servers' watches. `None` if there is no other contender, or if the znode is persistent.
     pub(super) fn check_watches(&self, state: &ClusterState) -> Option<HolderCheck> {
         let may_have_owner = self.member.session.is_some() || !self.znode.readable();
-        let is_comparable = self.lock.counts.blocked > 0 && may_have_owner;
+        let is_comparable = self.lock.counts.waiter_count > 0 && may_have_owner;
         is_comparable.then(|| {
             state
                 .watch_analysis

@@ -150,7 +150,7 @@ impl<'a> LockOrQueue<'a> {
     pub(super) fn is_in_use(self) -> bool {
         match self {
             Self::Lock(lock) => {
-                lock.kind != LockKind::Group && lock.counts.held_by + lock.counts.blocked > 0
+                lock.kind != LockKind::Group && lock.counts.held_by + lock.counts.waiter_count > 0
             }
             Self::Queue(queue) => queue.taken_items.in_flight.is_some_and(|count| count > 0),
         }

@@ -133,7 +133,7 @@ fn next_holders(
     };
     let mut still_waiting = lock
         .counts
-        .blocked
+        .waiter_count
         .saturating_sub(saturating_u32(next_count));
 
     if next_count == 0 {

@@ -62,11 +62,11 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         confidence: lock.recipe.confidence,
         capacity: lock.capacity,
         held_by: if has_ended { 0 } else { lock.counts.held_by },
-        blocked: lock.counts.blocked,
-        behind: revision
+        waiter_count: lock.counts.waiter_count,
+        blocked_total: revision
             .wait_analysis()
             .blocked_by_lock(path)
-            .max(lock.counts.blocked),
+            .max(lock.counts.waiter_count),
         held_since: tenure.map(|tenure| tenure.since),
         held_seen: tenure.is_some_and(|tenure| tenure.seen),
         waiting_since: lock.counts.waiting_since,

@@ -23,12 +23,12 @@ pub fn overview(revision: &Revision) -> Overview {
     let mut contended: Vec<_> = catalog
         .locks
         .iter()
-        .filter(|(_, lock)| lock.counts.blocked > 0)
+        .filter(|(_, lock)| lock.counts.waiter_count > 0)
         .collect();
     contended.sort_by_key(|(path, lock)| {
         (
             Reverse(waits.blocked_by_lock(path)),
-            Reverse(lock.counts.blocked),
+            Reverse(lock.counts.waiter_count),
             *path,
         )
     });
@@ -49,7 +49,7 @@ pub fn overview(revision: &Revision) -> Overview {
         });
 
     let held = catalog.locks.iter().filter(|(_, lock)| {
-        lock.counts.blocked == 0 && lock.counts.held_by > 0 && lock.kind != LockKind::Group
+        lock.counts.waiter_count == 0 && lock.counts.held_by > 0 && lock.kind != LockKind::Group
     });
 
     // Locks with problems, then those that block the most, then others that are held.
@@ -81,11 +81,11 @@ pub fn overview(revision: &Revision) -> Overview {
         .collect();
     top_queues.sort_by_cached_key(|queue| (Reverse(worst(&queue.findings)), queue.path.clone()));
 
-    let blocked = catalog.locks.values().map(|lock| lock.counts.blocked);
+    let blocked = catalog.locks.values().map(|lock| lock.counts.waiter_count);
     Overview {
         locks: saturating_u32(revision.locks().count()),
         contended: saturating_u32(contended.len()),
-        blocked: blocked.fold(0, u32::saturating_add),
+        waiter_count: blocked.fold(0, u32::saturating_add),
         queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
         items: item_count(revision),
         findings: findings

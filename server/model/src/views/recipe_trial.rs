@@ -107,7 +107,7 @@ fn match_directory(
 
     match detect(&directory) {
         Some(Detection::Lock(lock)) if lock.recipe.declared.is_some() => {
-            found.waiting = lock.counts.blocked;
+            found.waiting = lock.counts.waiter_count;
             found.holders = lock.rule.holders(&directory, MAX_HOLDERS);
         }
         Some(Detection::Queue(queue)) if queue.recipe.declared.is_some() => {

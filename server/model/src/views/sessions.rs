@@ -98,7 +98,7 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
             .filter(|path| revision.lock(path).is_some())
             .collect(),
         ephemerals: revision.ephemeral_count(id),
-        behind: waits.blocked_by_session(id),
+        blocked_total: waits.blocked_by_session(id),
         since: revision
             .ephemerals(id)
             .next()
@@ -154,7 +154,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
             lock: lock_path,
             kind: lock.kind,
             member,
-            blocked: lock.counts.blocked,
+            waiter_count: lock.counts.waiter_count,
         });
     }
 

@@ -24,7 +24,7 @@ pub struct Statistics {
 pub fn statistics(revision: &Revision) -> Statistics {
     let mut locks = BTreeMap::new();
     for (_, lock) in revision.locks() {
-        let state = match (lock.counts.blocked, lock.counts.held_by) {
+        let state = match (lock.counts.waiter_count, lock.counts.held_by) {
             (1.., _) => "contended",
             (0, 1..) => "held",
             (0, 0) => "free",
@@ -36,7 +36,7 @@ pub fn statistics(revision: &Revision) -> Statistics {
     Statistics {
         locks,
         waiters: contended()
-            .map(|counts| counts.blocked)
+            .map(|counts| counts.waiter_count)
             .fold(0, u32::saturating_add),
         waiting_since: contended().filter_map(|counts| counts.waiting_since).min(),
         queues: saturating_u32(revision.queues().count()),

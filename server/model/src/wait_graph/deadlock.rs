@@ -376,7 +376,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 session: id,
                 lock,
                 member,
-                behind: saturating_u32(waiters),
+                blocked_total: saturating_u32(waiters),
                 sentence,
             })
         })

@@ -60,7 +60,7 @@ impl WaitInput {
             .catalog
             .locks
             .iter()
-            .filter(|(_, lock)| lock.counts.blocked > 0)
+            .filter(|(_, lock)| lock.counts.waiter_count > 0)
         {
             let Some(directory) = state.directory(path) else {
                 continue;

@@ -36,7 +36,7 @@ fn unknown_lock_is_found_by_its_watches() {
         (LockKind::Mutex, Confidence::Likely)
     );
     assert_eq!(
-        (lock.holders[0].path.as_str(), lock.blocked),
+        (lock.holders[0].path.as_str(), lock.waiter_count),
         (members[0].as_str(), 2)
     );
     assert_eq!(found.lock_candidates(), []);
@@ -54,7 +54,7 @@ fn unknown_lock_is_found_by_its_watches() {
     add_contenders(&mut zk, &[4, 5]);
 
     let contended = zk.after(&idle);
-    assert_eq!(lock_at(&contended, "/workers").blocked, 1);
+    assert_eq!(lock_at(&contended, "/workers").waiter_count, 1);
     let mut recreated = TestTree::default();
     recreated.advance(1_000);
     add_contenders(&mut recreated, &[4, 5]);

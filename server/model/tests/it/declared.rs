@@ -150,7 +150,10 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         (lock.kind, lock.confidence),
         (LockKind::Mutex, Confidence::Declared)
     );
-    assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 1));
+    assert_eq!(
+        (lock.capacity, lock.held_by, lock.waiter_count),
+        (Some(1), 1, 1)
+    );
     assert_eq!(names(&lock.holders), ["w--000000001"]);
     assert_eq!(lock.holders[0].identity.as_deref(), Some("h1"));
     assert_eq!(
@@ -172,7 +175,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         "{because}"
     );
     let idle = views::lock(&revision, &locks[1], 10).unwrap();
-    assert_eq!((idle.held_by, idle.blocked), (0, 0));
+    assert_eq!((idle.held_by, idle.waiter_count), (0, 0));
 }
 
 #[test]
@@ -190,7 +193,10 @@ fn first_members_hold_declared_semaphore() {
     ]);
     let revision = declared_revision(tree, declarations([semaphore]));
     let lock = lock_at(&revision, "/slots");
-    assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(2), 2, 2));
+    assert_eq!(
+        (lock.capacity, lock.held_by, lock.waiter_count),
+        (Some(2), 2, 2)
+    );
     assert_eq!(
         (names(&lock.holders), names(&lock.waiters)),
         (vec!["z", "c"], vec!["b", "a"])

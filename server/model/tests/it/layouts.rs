@@ -145,7 +145,7 @@ fn inner_lock_is_never_a_mutex() {
         assert_eq!(lock.confidence, confidence, "{directory}");
 
         assert_eq!(
-            (lock.blocked, lock.waiters[0].session.unwrap().0),
+            (lock.waiter_count, lock.waiters[0].session.unwrap().0),
             (1, 1),
             "{directory}"
         );
@@ -492,7 +492,7 @@ fn mesos_master() {
         locks[0].holders[0].identity.as_deref(),
         Some("master@10.0.0.1:5050")
     );
-    assert_eq!((locks[0].blocked, locks[0].findings.len()), (1, 0));
+    assert_eq!((locks[0].waiter_count, locks[0].findings.len()), (1, 0));
 }
 
 #[test]

@@ -234,7 +234,7 @@ pub(crate) fn assert_counts_match_members(revision: &Revision) {
         );
 
         assert_eq!(
-            lock.blocked as usize,
+            lock.waiter_count as usize,
             lock.waiters.len(),
             "waiters of {path}"
         );
@@ -463,7 +463,7 @@ proptest! {
                 prop_assert_eq!(&one.waits_for, &next.holds, "each session holds the lock for which the previous one waits");
                 let lock = views::lock(&revision, &next.holds, usize::MAX).unwrap();
                 prop_assert!(lock.holders.iter().any(|holder| holder.session == Some(next.session)));
-                prop_assert!(lock.behind >= lock.blocked);
+                prop_assert!(lock.blocked_total >= lock.waiter_count);
             }
         }
     }

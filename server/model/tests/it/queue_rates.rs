@@ -155,7 +155,7 @@ fn change_costs_the_same_in_long_declared_queues() {
     let many = slots(100_000);
     let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
     assert_eq!(
-        (lock.held_by, lock.blocked),
+        (lock.held_by, lock.waiter_count),
         (3, 99_997),
         "the declaration is used"
     );

@@ -32,7 +32,7 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
             lock.recipe
         );
         assert_eq!(lock.held_by as usize, lock.holders.len());
-        assert_eq!(lock.blocked as usize, lock.waiters.len());
+        assert_eq!(lock.waiter_count as usize, lock.waiters.len());
 
         for pair in [&lock.holders, &lock.waiters]
             .iter()
@@ -322,7 +322,7 @@ fn wedged_curator_semaphore_is_recognised() {
         .try_into()
         .unwrap();
     assert_eq!(lock.kind, LockKind::Semaphore);
-    assert_eq!(lock.held_by + lock.blocked, 2);
+    assert_eq!(lock.held_by + lock.waiter_count, 2);
 }
 
 #[test]
@@ -554,7 +554,10 @@ fn double_barrier_opens_when_ready_exists() {
         );
 
         let full = lock(full, MemberState::Holding);
-        assert_eq!((full.blocked, full.confidence), (0, Confidence::Certain));
+        assert_eq!(
+            (full.waiter_count, full.confidence),
+            (0, Confidence::Certain)
+        );
         assert!(full.protection.is_some() && full.findings.is_empty());
     }
 }
@@ -763,7 +766,10 @@ fn idle_lock_and_empty_queue_stay_visible() {
             (Some(lock), None) => {
                 let now = views::lock(&idle, &path, 9).unwrap();
                 assert_eq!((now.kind, now.recipe), (lock.kind, lock.recipe));
-                assert_eq!((now.held_by, now.blocked, now.held_since), (0, 0, None));
+                assert_eq!(
+                    (now.held_by, now.waiter_count, now.held_since),
+                    (0, 0, None)
+                );
                 assert_eq!(
                     views::lock_paths(&idle, "", LockSort::Blocked),
                     std::slice::from_ref(&path)

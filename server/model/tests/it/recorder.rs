@@ -287,7 +287,7 @@ fn lock_recognised_by_watches_is_recorded() {
     apply(RecordedChanges::between(&before, &live), &mut znodes);
 
     let lock = |revision: &Revision| views::lock(revision, &at("/workers"), 9);
-    assert_eq!(lock(&live).unwrap().blocked, 1);
+    assert_eq!(lock(&live).unwrap().waiter_count, 1);
     assert_eq!(lock(&rebuild(&live, &znodes)), lock(&live));
 }
 

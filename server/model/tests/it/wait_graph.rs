@@ -12,14 +12,14 @@ use crate::fixture::{Fixture, fixture};
 use crate::support::{after_seconds, assert_contains, at, client_report, lock_at};
 use crate::test_tree::{TestTree, guid, hex};
 
-fn behind(revision: &Revision, session: i64) -> u32 {
+fn blocked_total(revision: &Revision, session: i64) -> u32 {
     let graph = views::waits(revision);
     graph
         .sessions
         .iter()
         .find(|node| node.session == SessionId(session))
         .unwrap()
-        .behind
+        .blocked_total
 }
 
 /// The edges as `(waiter, blocker, held, any)`.
@@ -106,7 +106,7 @@ fn lowest_number_holds_not_lowest_uuid() {
     assert_eq!(edges(&graph), [(2, 1, true, false)]);
     let root = &graph.sessions[0];
     assert_eq!(
-        (root.identity.as_deref(), root.root, root.behind),
+        (root.identity.as_deref(), root.root, root.blocked_total),
         (Some("A"), true, 1)
     );
 }
@@ -321,7 +321,7 @@ fn curator_reader_holds_beside_its_own_writer() {
         let lock = lock_at(&now, "/l");
         (
             lock.held_by,
-            lock.blocked,
+            lock.waiter_count,
             lock.findings
                 .into_iter()
                 .map(|finding| (finding.code, finding.severity))
@@ -387,7 +387,7 @@ fn victim_blocks_the_fewest_waiters() {
 
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     let victim = deadlock.victim.unwrap();
-    assert_eq!((victim.session, victim.behind), (SessionId(2), 1));
+    assert_eq!((victim.session, victim.blocked_total), (SessionId(2), 1));
     assert_eq!(victim.lock, at("/l/b"));
 
     assert!(
@@ -433,12 +433,12 @@ fn blocked_contenders_are_counted_transitively() {
     // `a` blocks 2 and 3. Session 3 blocks 4 and 5 at `b`, and session 5 blocks 6 at `c`.
     let lock = |path: &str| views::lock(&revision, &at(path), 1).unwrap();
     assert_eq!(
-        [lock("/l/a"), lock("/l/b"), lock("/l/c"), lock("/l/d")].map(|lock| lock.behind),
+        [lock("/l/a"), lock("/l/b"), lock("/l/c"), lock("/l/d")].map(|lock| lock.blocked_total),
         [5, 3, 1, 1]
     );
-    assert_eq!(lock("/l/a").blocked, 2);
+    assert_eq!(lock("/l/a").waiter_count, 2);
     assert_eq!(
-        [1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)),
+        [1, 2, 3, 4, 5, 6].map(|session| blocked_total(&revision, session)),
         [5, 4, 3, 2, 1, 0]
     );
 
@@ -476,11 +476,11 @@ fn contender_blocked_in_two_ways_counts_once() {
 
     let revision = zk.revision();
     assert_eq!(
-        behind(&revision, 1),
+        blocked_total(&revision, 1),
         3,
         "two contenders of session 2 and one of session 3"
     );
-    assert_eq!(behind(&revision, 2), 1);
+    assert_eq!(blocked_total(&revision, 2), 1);
     assert_eq!(deadlocks(&revision), []);
 }
 
@@ -490,7 +490,7 @@ fn deadlocked_session_does_not_block_itself() {
     zk.ephemeral(&format!("/l/a/{}__lock__0000000002", hex(70)), 3);
     let revision = zk.revision();
     assert_eq!(
-        [1, 2, 3].map(|session| behind(&revision, session)),
+        [1, 2, 3].map(|session| blocked_total(&revision, session)),
         [2, 2, 0]
     );
 }
@@ -517,7 +517,7 @@ fn session_shows_locks_client_and_ephemerals() {
         (session.holds, session.waits),
         (vec![at("/l/b")], vec![at("/l/a")])
     );
-    assert_eq!((session.ephemerals, session.behind), (3, 1));
+    assert_eq!((session.ephemerals, session.blocked_total), (3, 1));
     assert_eq!(session.client_info.client.as_deref(), Some("10.0.0.9:4711"));
     assert_eq!(
         (
@@ -606,12 +606,14 @@ fn wait_analysis_handles_ten_thousand_locks() {
         5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS
     );
     assert_eq!(
-        behind(&revision, 5_001),
+        blocked_total(&revision, 5_001),
         5_000,
         "the last session of the chain"
     );
     assert_eq!(
-        views::lock(&revision, &at("/crowd"), 1).unwrap().behind,
+        views::lock(&revision, &at("/crowd"), 1)
+            .unwrap()
+            .blocked_total,
         5_000
     );
     assert_eq!(graph.deadlocks, []);
