@@ -98,7 +98,7 @@ async fn bulk_skips_items_taken_by_consumers() {
         (moved.failed, moved.unknown, moved.left),
         (0, 0, 0),
         "{:?}",
-        moved.because
+        moved.stop_reason
     );
     assert!(moved.done > 0, "some items are moved: {moved:?}");
     assert_consumed_once([first, second, third], 300);

@@ -56,7 +56,7 @@ async fn large_subtree_is_deleted_and_restored() {
         (ended.state, ended.done as usize),
         (BulkState::Done, znodes),
         "{:?}",
-        ended.because
+        ended.stop_reason
     );
     assert_eq!(client.check_stat("/huge").await.unwrap(), None);
 

@@ -212,7 +212,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         (progress.state, progress.done, progress.left),
         (BulkState::Stopped, 998, 51),
         "{:?}",
-        progress.because
+        progress.stop_reason
     );
     assert_eq!((progress.changed, progress.failed), (2, 0));
     assert_eq!(count_user_acls(&client, "/app/tree").await, 998);
@@ -259,7 +259,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         (complete.state, complete.done),
         (BulkState::Done, 1_051),
         "{:?}",
-        complete.because
+        complete.stop_reason
     );
     assert_eq!(count_user_acls(&client, "/app/tree").await, 1_051);
 

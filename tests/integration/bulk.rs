@@ -240,9 +240,9 @@ async fn unknown_outcome_ends_bulk() {
         (finished.state, finished.done, finished.left),
         (BulkState::Broken, 50, 30),
         "{:?}",
-        finished.because
+        finished.stop_reason
     );
-    assert!(finished.because.unwrap().contains("is unknown"));
+    assert!(finished.stop_reason.unwrap().contains("is unknown"));
 
     let unknown = finished
         .results
@@ -357,6 +357,6 @@ async fn freeze_ends_running_bulk() {
         ),
         (BulkState::Broken, 50, 50, 20)
     );
-    assert!(finished.because.unwrap().contains("an incident"));
+    assert!(finished.stop_reason.unwrap().contains("an incident"));
     assert_eq!(count_items(&client, &["/frozen/queue"]).await.len(), 70);
 }

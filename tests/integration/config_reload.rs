@@ -145,7 +145,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
                 (BulkState::Broken, 50, 50, 20)
             );
 
-            let reason = ended.because.unwrap();
+            let reason = ended.stop_reason.unwrap();
             assert!(
                 reason.contains("ann no longer has the role operator"),
                 "{reason}"

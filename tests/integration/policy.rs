@@ -104,7 +104,7 @@ async fn policy_rules_restrict_actions_by_path() {
             .unwrap();
 
         assert_eq!(
-            (release.allowed, release.because.is_none()),
+            (release.allowed, release.denial_reason.is_none()),
             (allowed, allowed),
             "{path}"
         );

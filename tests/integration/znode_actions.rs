@@ -323,7 +323,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
         (ended.state, ended.changed, ended.failed),
         (BulkState::Done, 2, 0),
         "{:?}",
-        ended.because
+        ended.stop_reason
     );
 
     let left: Vec<_> = read_tree(&client, "/app/large").await.into_keys().collect();

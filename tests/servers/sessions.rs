@@ -178,7 +178,10 @@ async fn assert_client_matches_socket(
         lock.lock.holders[0].client.as_deref(),
         Some(client_address.as_str())
     );
-    assert!(lock.because.is_some_and(|because| because.len() > 20));
+    assert!(
+        lock.detection_reason
+            .is_some_and(|detection_reason| detection_reason.len() > 20)
+    );
 }
 
 #[tokio::test]

@@ -71,7 +71,7 @@ pub(crate) fn protection_note(reason: String) -> impl IntoView {
 }
 
 pub(crate) fn detection_note(explanation: String) -> impl IntoView {
-    view! { <p class="footnote" data-testid="because"><span class="strong">"Detected by:"</span> " " {prose(&explanation)}</p> }
+    view! { <p class="footnote" data-testid="detection-reason"><span class="strong">"Detected by:"</span> " " {prose(&explanation)}</p> }
 }
 
 /// `None` if the environment has no label.

@@ -262,7 +262,7 @@ fn bulk_progress(digest: String) -> AnyView {
         let reason = job
             .connection_error
             .as_ref()
-            .or(job.progress.because.as_ref())?;
+            .or(job.progress.stop_reason.as_ref())?;
         Some(view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(reason)}</p> })
     };
 

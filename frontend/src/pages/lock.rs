@@ -46,8 +46,9 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     });
 
     let protection = Memo::new(move |_| lock.read().as_ref()?.protection.clone());
-    let explanation = view
-        .select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
+    let explanation = view.select(|detail: &LockDetail| {
+        Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
+    });
 
     let declare = Memo::new(move |_| {
         let route = |detail: &LockDetail| {

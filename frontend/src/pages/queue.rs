@@ -92,7 +92,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 
     let protection = Memo::new(move |_| queue.read().as_ref()?.protection.clone());
     let explanation = view.select(|detail: &QueueDetail| {
-        Some(detail.because.clone()).filter(|text| !text.is_empty())
+        Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
     });
     let row = move |name: String, index: Signal<usize>| {
         row(context, keys, name, index, open_item, findings)

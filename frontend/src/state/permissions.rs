@@ -56,7 +56,7 @@ impl Permissions {
             .permissions
             .iter()
             .find(|known| known.permission == permission)?;
-        found.because.clone().filter(|_| !found.allowed)
+        found.denial_reason.clone().filter(|_| !found.allowed)
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

@@ -66,7 +66,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
 
             let holders = std::mem::take(&mut lock.holders);
             let waiters = std::mem::take(&mut lock.waiters);
-            let because = lock_detection_reason(revision, path);
+            let detection_reason = lock_detection_reason(revision, path);
             let (remedies, cures) = remedies(revision, path);
             let lock = Some(Box::new(lock));
 
@@ -74,7 +74,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
                 lock,
                 holders,
                 waiters,
-                because,
+                detection_reason,
                 remedies,
                 cures,
             })
@@ -96,7 +96,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
             queue: queue(revision, path).map(Box::new),
             start: *start,
             items: items(revision, path, *start as usize, *limit as usize).unwrap_or_default(),
-            because: queue_detection_reason(revision, path),
+            detection_reason: queue_detection_reason(revision, path),
         }),
         View::Sessions { query, limit } => {
             Content::Sessions(sessions(revision, query, *limit as usize))

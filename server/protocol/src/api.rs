@@ -119,7 +119,7 @@ pub struct LockBody {
     pub longest_wait_ms: Option<u64>,
     /// How it was recognised, as a sentence. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub because: Option<String>,
+    pub detection_reason: Option<String>,
     /// Remedies for the first 20 holders, sorted by path. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedies: Option<Vec<HolderRemedies>>,
@@ -138,7 +138,7 @@ pub struct QueueBody {
     pub oldest_ms: Option<u64>,
     /// How it was recognised, as a sentence. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub because: Option<String>,
+    pub detection_reason: Option<String>,
 }
 
 /// A session in `GET /clusters/C/sessions`.
@@ -280,7 +280,7 @@ pub struct PermissionBody {
     /// Whether the user has it.
     pub allowed: bool,
     /// Why the user does not have it, as a sentence.
-    pub because: Option<String>,
+    pub denial_reason: Option<String>,
     /// The requirements for its use.
     pub requirements: Requirements,
 }
@@ -456,7 +456,7 @@ impl LockBody {
         }
 
         Self {
-            because: None,
+            detection_reason: None,
             remedies: None,
             cures: None,
             held_ms: lock.held_since.map(|since| since.millis_until(now)),
@@ -471,7 +471,7 @@ impl QueueBody {
         Self {
             oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)),
             queue,
-            because: None,
+            detection_reason: None,
         }
     }
 }

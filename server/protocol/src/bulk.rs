@@ -154,7 +154,7 @@ pub struct BulkProgress {
     pub who: Option<String>,
     pub state: BulkState,
     /// Why it stopped early, as a sentence.
-    pub because: Option<String>,
+    pub stop_reason: Option<String>,
     /// The number of items.
     pub count: u32,
     /// The number of items that are done.

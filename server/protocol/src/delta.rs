@@ -28,7 +28,7 @@ pub enum Delta {
         holders: RowChanges<Member>,
         waiters: RowChanges<Member>,
         /// How it was recognised.
-        because: String,
+        detection_reason: String,
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
         cures: Vec<Remedy>,
@@ -40,7 +40,7 @@ pub enum Delta {
         queue: Box<Queue>,
         items: RowChanges<Item>,
         /// How it was recognised.
-        because: String,
+        detection_reason: String,
     },
     /// Changes in a list of sessions.
     Sessions {
@@ -99,7 +99,7 @@ impl Delta {
                 lock: a.lock.as_ref().and(b.lock.clone())?,
                 holders: RowChanges::between(&a.holders, &b.holders),
                 waiters: RowChanges::between(&a.waiters, &b.waiters),
-                because: b.because.clone(),
+                detection_reason: b.detection_reason.clone(),
                 remedies: RowChanges::between(&a.remedies, &b.remedies),
                 cures: b.cures.clone(),
             }),
@@ -110,7 +110,7 @@ impl Delta {
             (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
                 queue: a.queue.as_ref().and(b.queue.clone())?,
                 items: RowChanges::between(&a.items, &b.items),
-                because: b.because.clone(),
+                detection_reason: b.detection_reason.clone(),
             }),
             (Content::Sessions(a), Content::Sessions(b)) => Some(Self::Sessions {
                 total: b.total,
@@ -150,13 +150,13 @@ impl Content {
                     lock,
                     holders,
                     waiters,
-                    because,
+                    detection_reason,
                     remedies,
                     cures,
                 },
             ) => {
                 detail.lock = Some(lock);
-                detail.because = because;
+                detail.detection_reason = detection_reason;
                 detail.cures = cures;
                 remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
@@ -172,11 +172,11 @@ impl Content {
                 Delta::Queue {
                     queue,
                     items,
-                    because,
+                    detection_reason,
                 },
             ) => {
                 detail.queue = Some(queue);
-                detail.because = because;
+                detail.detection_reason = detection_reason;
                 items.apply(&mut detail.items, Item::order);
             }
             (

@@ -257,7 +257,7 @@ pub struct LockDetail {
     /// The first 1,000 waiters.
     pub waiters: Vec<Member>,
     /// How it was recognised, as a sentence.
-    pub because: String,
+    pub detection_reason: String,
     /// Remedies for the first 20 holders, sorted by path.
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
@@ -274,7 +274,7 @@ pub struct QueueDetail {
     /// The items, in the order in which consumers take them.
     pub items: Vec<Item>,
     /// How it was recognised, as a sentence.
-    pub because: String,
+    pub detection_reason: String,
 }
 
 /// A range of the children of a znode.

@@ -258,7 +258,7 @@ impl ActionContext {
             .iter_mut()
             .filter_map(|result| result.detail.as_mut());
         details
-            .chain(&mut progress.because)
+            .chain(&mut progress.stop_reason)
             .for_each(|text| visible.redact_text(None, text));
         progress
     }
@@ -400,7 +400,7 @@ impl BulkJob {
             subject: self.plan.subject.clone(),
             who: progress.started_by.clone(),
             state: progress.state.unwrap_or(BulkState::Planned),
-            because: progress.reason.clone(),
+            stop_reason: progress.reason.clone(),
             count: self.plan.count,
             done: count(BulkOutcome::Done),
             changed: count(BulkOutcome::Changed),

@@ -40,10 +40,10 @@ pub(super) async fn get(
     let queue = revision
         .queue(&path)
         .ok_or_else(|| no_queue(&cluster, &path))?;
-    let because = Some(revision.queue_detection_reason(&path));
+    let detection_reason = Some(revision.queue_detection_reason(&path));
 
     Ok(Json(QueueBody {
-        because,
+        detection_reason,
         ..QueueBody::at(queue, clock::now())
     }))
 }
