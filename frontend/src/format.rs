@@ -56,7 +56,7 @@ pub fn format_countdown(millis: i64) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     Ok,
-    Watch,
+    Info,
     Warn,
     Critical,
 }

@@ -50,7 +50,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
             let requests = text::many(count as u64, "request waits", "requests wait");
             Some((
                 count.to_string(),
-                Level::Watch,
+                Level::Info,
                 Some(format!("{requests} for you")),
             ))
         }

@@ -389,7 +389,7 @@ fn row(result: &BulkResult) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let level = match result.outcome {
         BulkOutcome::Done => Level::Ok,
-        BulkOutcome::Changed => Level::Watch,
+        BulkOutcome::Changed => Level::Info,
         BulkOutcome::Failed => Level::Warn,
         BulkOutcome::Unknown => Level::Critical,
     };

@@ -259,7 +259,7 @@ pub(crate) fn problem_banner(
 pub(crate) fn step_up_banner(testid: &'static str, execute: impl Fn() + Copy + 'static) -> AnyView {
     view! {
         <div class="banner watch wide" role="alert" data-testid=testid>
-            {level_mark(Level::Watch)}
+            {level_mark(Level::Info)}
             <div>
                 <p class="strong">"Confirm your identity"</p>
                 <p>"The action needs a recent sign-in."</p>

@@ -8,7 +8,7 @@ use crate::format::Level;
 
 pub(crate) fn level_of(severity: Severity) -> Level {
     match severity {
-        Severity::Info => Level::Watch,
+        Severity::Info => Level::Info,
         Severity::Warn => Level::Warn,
         Severity::Critical => Level::Critical,
     }
@@ -36,7 +36,7 @@ pub(crate) fn level_of_codes(findings: &[Finding], codes: &[&str]) -> Level {
 fn level_parts(level: Level) -> (&'static str, &'static str, Option<Icon>) {
     match level {
         Level::Ok => ("ok", "ok", None),
-        Level::Watch => ("watch", "watch", Some(Icon::WATCH)),
+        Level::Info => ("info", "info", Some(Icon::INFO)),
         Level::Warn => ("warn", "warning", Some(Icon::WARN)),
         Level::Critical => ("critical", "critical", Some(Icon::CRITICAL)),
     }

@@ -93,7 +93,7 @@ pub(crate) fn session_expiry(
     let level = Memo::new(
         move |_| match moment.get().map(|moment| moment.0 - clock.now()) {
             Some(left) if left * 6 < expiry.get().1 => Level::Warn,
-            Some(left) if left * 3 < expiry.get().1 => Level::Watch,
+            Some(left) if left * 3 < expiry.get().1 => Level::Info,
             _ => Level::Ok,
         },
     );
@@ -106,7 +106,7 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     let clock = expect_context::<Stream>().clock;
     let level = Memo::new(move |_| {
         if moment.0 - clock.now() < SOON {
-            Level::Watch
+            Level::Info
         } else {
             Level::Ok
         }

@@ -128,7 +128,7 @@ pub(crate) fn result_panel(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let (level, title) = match result.outcome {
-        Outcome::Done if result.gone == Some(false) => (Level::Watch, dynamic(done).into_any()),
+        Outcome::Done if result.gone == Some(false) => (Level::Info, dynamic(done).into_any()),
         Outcome::Done => (Level::Ok, dynamic(done).into_any()),
         Outcome::Refused => (Level::Warn, "Refused. Nothing was changed.".into_any()),
         Outcome::Unknown => (Level::Critical, "Result unknown".into_any()),

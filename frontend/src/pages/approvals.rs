@@ -190,7 +190,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
 
 fn state_chip(state: ApprovalState) -> impl IntoView {
     let level = match state {
-        ApprovalState::Waiting => Level::Watch,
+        ApprovalState::Waiting => Level::Info,
         ApprovalState::Approved => Level::Ok,
         ApprovalState::Rejected => Level::Warn,
     };

@@ -268,7 +268,7 @@ pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
     let level = match entry.outcome.as_deref() {
         Some("done" | "refused") => Level::Ok,
         Some("unknown") => Level::Warn,
-        _ => Level::Watch,
+        _ => Level::Info,
     };
     view! {
         <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>

@@ -276,7 +276,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             <span class="source">
                 <span class="mono">{source.server.clone()}</span> " "
                 <span class="quiet">{text::source_name(source.by)}</span>
-                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Watch))}
+                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Info))}
             </span>
         }
     };
@@ -291,7 +291,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
     let problem = |sentence: &str| {
         view! {
             <li class="problem">
-                {level_mark(Level::Watch)} <span class="grow">{sentence.to_owned()}</span>
+                {level_mark(Level::Info)} <span class="grow">{sentence.to_owned()}</span>
                 <CopyButton value=sentence.to_owned() what="message"/>
             </li>
         }

@@ -203,7 +203,7 @@ impl BulkJobs {
 
         let progress = &job.progress;
         let level = match progress.is_finished() {
-            false => Level::Watch,
+            false => Level::Info,
             true if progress.done == progress.count => Level::Ok,
             true => Level::Warn,
         };

@@ -60,7 +60,7 @@ pub struct Thresholds {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeverityLevels {
     /// [`Severity::Info`].
-    pub watch: u64,
+    pub info: u64,
     pub warn: u64,
     pub critical: u64,
 }
@@ -69,12 +69,12 @@ impl Default for Thresholds {
     fn default() -> Self {
         Self {
             held: SeverityLevels {
-                watch: 60,
+                info: 60,
                 warn: 300,
                 critical: 600,
             },
             waiting: SeverityLevels {
-                watch: 10,
+                info: 10,
                 warn: 30,
                 critical: 60,
             },
@@ -93,7 +93,7 @@ impl SeverityLevels {
         let levels = [
             (self.critical, Severity::Critical),
             (self.warn, Severity::Warn),
-            (self.watch, Severity::Info),
+            (self.info, Severity::Info),
         ];
 
         levels

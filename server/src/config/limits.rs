@@ -151,14 +151,14 @@ fn seconds(key: &str, value: u64) -> Result<u64, Error> {
     check_range(&format!("thresholds.{key}"), value, 1..=YEAR_S).map(|()| value)
 }
 
-fn levels(key: &str, [watch, warn, critical]: [u64; 3]) -> Result<SeverityLevels, Error> {
-    if watch > warn || warn > critical {
+fn levels(key: &str, [info, warn, critical]: [u64; 3]) -> Result<SeverityLevels, Error> {
+    if info > warn || warn > critical {
         let why = "the three numbers must not decrease: info, warning, critical";
         return invalid(format!("thresholds.{key}"), why);
     }
 
     Ok(SeverityLevels {
-        watch: seconds(key, watch)?,
+        info: seconds(key, info)?,
         warn: seconds(key, warn)?,
         critical: seconds(key, critical)?,
     })

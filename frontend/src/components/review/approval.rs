@@ -53,7 +53,7 @@ pub(crate) fn matching_approval(
 pub(crate) fn approval_status(request: &ApprovalBody) -> impl IntoView + use<> {
     let (level, title, body) = match request.state {
         ApprovalState::Waiting => (
-            Level::Watch,
+            Level::Info,
             "Waiting for approval",
             text::REQUEST_WAITS_BODY.to_owned(),
         ),
