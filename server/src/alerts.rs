@@ -16,9 +16,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{
-    Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath,
-};
+use zooscope_protocol::{Finding, FindingScope, PathPattern, Role, Severity, Timestamp, ZnodePath};
 
 use crate::auth::Authorizer;
 use crate::metrics::Metrics;
@@ -97,7 +95,7 @@ struct Message<'a> {
     incident: u64,
     code: &'a str,
     severity: Severity,
-    about: &'a FindingSubject,
+    about: &'a FindingScope,
     sentence: &'a str,
     since: Timestamp,
     until: Option<Timestamp>,
@@ -179,9 +177,9 @@ impl Alerts {
 }
 
 pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> Result<(), String> {
-    let subject = FindingSubject::Directory(ZnodePath::root());
+    let scope = FindingScope::Directory(ZnodePath::root());
     let sentence = "This is a test. Nothing is wrong.".to_owned();
-    let finding = Finding::new("test", Severity::Info, subject, sentence, Vec::new());
+    let finding = Finding::new("test", Severity::Info, scope, sentence, Vec::new());
     let since = clock::now();
     let finding = &finding;
     let alert = Alert {
@@ -424,10 +422,10 @@ impl Format {
 /// The page of the lock or queue.
 fn link(alert: &Alert<'_>, public_url: &str) -> String {
     let (page, path) = match &alert.finding.about {
-        FindingSubject::Lock(path) => ("lock", Some(path)),
-        FindingSubject::Queue(path) => ("queue", Some(path)),
-        FindingSubject::Directory(path) => ("tree", Some(path)),
-        FindingSubject::Sessions(_) => ("waits", None),
+        FindingScope::Lock(path) => ("lock", Some(path)),
+        FindingScope::Queue(path) => ("queue", Some(path)),
+        FindingScope::Directory(path) => ("tree", Some(path)),
+        FindingScope::Sessions(_) => ("waits", None),
     };
     let path = path.map(|path| ("path", path.to_string()));
     let at = alert.at.map(|at| ("at", at.to_string()));
@@ -489,11 +487,11 @@ mod tests {
     }
 
     fn finding(severity: Severity) -> Finding {
-        let subject = FindingSubject::Lock(ZnodePath::parse("/locks/a&b").unwrap());
+        let scope = FindingScope::Lock(ZnodePath::parse("/locks/a&b").unwrap());
         Finding::new(
             "waiting_long",
             severity,
-            subject,
+            scope,
             "<!channel> waits".to_owned(),
             Vec::new(),
         )

@@ -9,7 +9,7 @@ use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::api::AuditAction;
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{FindingSubject, RefusalCode, Severity, ZnodePath};
+use zooscope_protocol::{FindingScope, RefusalCode, Severity, ZnodePath};
 
 const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
 
@@ -31,7 +31,7 @@ async fn lock_finding_follows_configured_threshold() {
 
     let findings = async |console: &Console| -> Vec<(String, Severity)> {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
-        let is_this_lock = |about: &FindingSubject| {
+        let is_this_lock = |about: &FindingScope| {
             about
                 .path()
                 .is_some_and(|path| path.as_str() == "/reports/nightly")

@@ -270,11 +270,11 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     tokio::time::sleep(Duration::from_secs(2)).await;
 
     let messages = receiver.messages();
-    let subjects: Vec<&Value> = messages
+    let scopes: Vec<&Value> = messages
         .iter()
         .map(|message| &message["about"]["lock"])
         .collect();
-    assert_eq!(subjects, [&json!("/open/lock")]);
+    assert_eq!(scopes, [&json!("/open/lock")]);
 }
 
 #[tokio::test]

@@ -267,7 +267,7 @@ async fn evict_releases_all_locks_of_session() {
 
     let plan = fixture.evict(&paths, "holder/evicted/Lock").await;
     assert_eq!((plan.deleted_znodes().count(), plan.excluded.len()), (4, 0));
-    assert_eq!(plan.subject.as_str(), "/evicted/Election");
+    assert_eq!(plan.scope.as_str(), "/evicted/Election");
 
     for path in &paths {
         fixture

@@ -662,7 +662,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
         bulks
             .into_iter()
-            .map(|bulk| bulk.subject.to_string())
+            .map(|bulk| bulk.scope.to_string())
             .collect::<Vec<_>>()
     };
 

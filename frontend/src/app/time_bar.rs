@@ -193,10 +193,10 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
             .cloned()
     })?;
 
-    let subject = incident.about.path().map(ToString::to_string);
+    let scope = incident.about.path().map(ToString::to_string);
     let note = view! {
         <a class="link" href=router.live_href(Page::Incidents)>
-            {level_mark(level_of(incident.severity))} " " {text::short_finding(&incident.code)} " " <span class="mono">{subject}</span>
+            {level_mark(level_of(incident.severity))} " " {text::short_finding(&incident.code)} " " <span class="mono">{scope}</span>
         </a>
     };
     Some(note.into_any())

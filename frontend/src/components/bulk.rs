@@ -63,7 +63,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
     let key = StoredValue::new(api::new_idempotency_key());
     let title = text::bulk_title(&review.request.action);
     let destructive = matches!(review.request.action, BulkAction::Delete {});
-    let path = review.subject.to_string();
+    let path = review.scope.to_string();
     let review = StoredValue::new(review);
     let close = move || jobs.close();
 
@@ -244,7 +244,7 @@ fn bulk_progress(digest: String) -> AnyView {
 
     let job = Memo::new(move |_| jobs.job(&digest));
     let title = text::bulk_title(&initial.progress.action);
-    let path = initial.progress.subject.to_string();
+    let path = initial.progress.scope.to_string();
     let count = initial.progress.count;
 
     let done = move || {
@@ -291,7 +291,7 @@ fn bulk_progress(digest: String) -> AnyView {
                     return;
                 };
 
-                let subject = progress.subject;
+                let scope = progress.scope;
                 let select = Selection::Job(SelectedJob {
                     job: progress.digest,
                 });
@@ -304,7 +304,7 @@ fn bulk_progress(digest: String) -> AnyView {
                 after_dialog_closes(move || {
                     jobs.review(BulkReview {
                         cluster,
-                        subject,
+                        scope,
                         request,
                     })
                 });

@@ -78,7 +78,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let alternative = move || match review.get_value() {
         Review {
             cluster,
-            subject,
+            scope,
             action: Action::GiveBack(action),
             seen,
         } => {
@@ -89,7 +89,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
             reviews.open.set(Some(Review {
                 cluster,
-                subject,
+                scope,
                 action,
                 seen,
             }));
@@ -100,7 +100,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             ..
         } => {
             close();
-            let subject = tree.path.clone();
+            let scope = tree.path.clone();
             let select = Selection::Tree(SelectedTree { tree });
             let request = BulkRequest {
                 action: BulkAction::Delete {},
@@ -110,7 +110,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             after_dialog_closes(move || {
                 bulk_jobs.review(BulkReview {
                     cluster,
-                    subject,
+                    scope,
                     request,
                 })
             });
@@ -119,14 +119,12 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
 
     let undo = move |audit_id: String| {
-        let Review {
-            cluster, subject, ..
-        } = review.get_value();
+        let Review { cluster, scope, .. } = review.get_value();
         close();
 
         let restore = Review {
             cluster,
-            subject,
+            scope,
             action: Action::Restore(Restore { audit_id }),
             seen: None,
         };

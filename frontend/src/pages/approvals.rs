@@ -126,31 +126,29 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
     };
 
     let action = original.plan.action.name();
-    let subject = original.plan.subject.to_string();
+    let scope = original.plan.scope.to_string();
     let page = match &original.plan.action {
-        Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(subject.clone()),
+        Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(scope.clone()),
         Action::Evict(owner) => Page::Session(owner.session.to_string()),
         Action::Requeue(_)
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_)
-        | Action::Put(_) => Page::Queue(subject.clone()),
-        // The subject of a deleted item is its queue.
-        Action::Delete(target) if target.path != original.plan.subject => {
-            Page::Queue(subject.clone())
-        }
+        | Action::Put(_) => Page::Queue(scope.clone()),
+        // The scope of a deleted item is its queue.
+        Action::Delete(target) if target.path != original.plan.scope => Page::Queue(scope.clone()),
         Action::Delete(_)
         | Action::DeleteTree(_)
         | Action::Create(_)
         | Action::SetData(_)
         | Action::SetAcl(_)
         | Action::Batch(_)
-        | Action::Restore(_) => Page::Tree(Some(subject.clone())),
+        | Action::Restore(_) => Page::Tree(Some(scope.clone())),
     };
     let href = Route::new(&original.cluster, page).href();
     let requested_at = original.requested_at;
     let expires = original.expires;
-    let path = path_text(&subject);
+    let path = path_text(&scope);
     let card = view! {
         <article
             class="request"
@@ -159,7 +157,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
             data-testid="approval"
             data-id=original.id.clone()
             data-state=move || json_name(&state())
-            aria-label=format!("{}: {subject}", text::request_title(action))
+            aria-label=format!("{}: {scope}", text::request_title(action))
         >
             <header class="request-head">
                 <h3>{text::request_title(action)}</h3>

@@ -124,7 +124,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let cluster = expect_context::<ClusterState>();
     let entry_cluster = entry.cluster.clone();
     let path = snapshot.path.clone();
-    let subject = path.parent().unwrap_or_else(ZnodePath::root);
+    let scope = path.parent().unwrap_or_else(ZnodePath::root);
     let audit_id = entry.audit_id.clone();
 
     let disabled_reason = move || {
@@ -140,7 +140,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
         let action = Action::Restore(Restore {
             audit_id: audit_id.clone(),
         });
-        reviews.start(subject.clone(), action, None);
+        reviews.start(scope.clone(), action, None);
     };
 
     let button = guarded_button("restore-button", "Restore…", disabled_reason, press);

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::finding::FindingCount;
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Finding, FindingSubject, View};
+use zooscope_protocol::{Finding, FindingScope, View};
 
 use crate::components::{
     Icon, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark, level_of,
@@ -145,7 +145,7 @@ pub(crate) fn finding_row(finding: &Finding) -> impl IntoView + use<> {
         <li class="finding-row" tabindex="-1" data-testid="finding-row" data-code=finding.code.clone()>
             {level_word(level)}
             <div class="grow">
-                <p class="about">{subject_link(&finding.about)}</p>
+                <p class="about">{scope_link(&finding.about)}</p>
                 <p>{prose(&finding.sentence)}</p>
                 {evidence_links(&finding.members)}
             </div>
@@ -153,7 +153,7 @@ pub(crate) fn finding_row(finding: &Finding) -> impl IntoView + use<> {
     }
 }
 
-pub(crate) fn subject_link(about: &FindingSubject) -> AnyView {
+pub(crate) fn scope_link(about: &FindingScope) -> AnyView {
     let router = expect_context::<Router>();
     let link = |page: Page, path: &str, kind: Option<&'static str>| {
         let path = path_text(path);
@@ -165,14 +165,14 @@ pub(crate) fn subject_link(about: &FindingSubject) -> AnyView {
     };
 
     match about {
-        FindingSubject::Lock(path) => link(Page::Lock(path.to_string()), path.as_str(), None),
-        FindingSubject::Queue(path) => link(Page::Queue(path.to_string()), path.as_str(), None),
-        FindingSubject::Directory(path) => link(
+        FindingScope::Lock(path) => link(Page::Lock(path.to_string()), path.as_str(), None),
+        FindingScope::Queue(path) => link(Page::Queue(path.to_string()), path.as_str(), None),
+        FindingScope::Directory(path) => link(
             Page::Tree(Some(path.to_string())),
             path.as_str(),
             Some("directory"),
         ),
-        FindingSubject::Sessions(sessions) => {
+        FindingScope::Sessions(sessions) => {
             let links: Vec<_> = sessions
                 .iter()
                 .map(|session| session_link(*session, None))

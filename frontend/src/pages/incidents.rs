@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::{FindingSubject, Timestamp};
+use zooscope_protocol::{FindingScope, Timestamp};
 
 use crate::browser::scoped_interval;
 use crate::components::{
@@ -15,7 +15,7 @@ use crate::components::{
 use crate::format::{Level, format_duration};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
-use crate::pages::findings::subject_link;
+use crate::pages::findings::scope_link;
 use crate::router::{MOMENT, Page, Route, Router};
 use crate::state::{Permissions, Toasts};
 use crate::{api, text};
@@ -245,7 +245,7 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
         <li class="finding-row incident-row" data-testid="incident" data-code=incident.code.clone() data-open=until.is_none().to_string()>
             {level_word(level_of(incident.severity))}
             <div class="grow">
-                <p class="about">{subject_link(&incident.about)} {muted}</p>
+                <p class="about">{scope_link(&incident.about)} {muted}</p>
                 <p>{prose(&incident.sentence)}</p>
                 <p class="dots soft num"><time title=local_and_utc(since)>{time}</time> <span>{length}</span></p>
                 {sessions}
@@ -303,13 +303,13 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
     .into_any()
 }
 
-/// Links to the subject: live for an open incident, otherwise at its midpoint.
+/// Links to the scope: live for an open incident, otherwise at its midpoint.
 fn incident_route(incident: &Incident, router: Router) -> Route {
     let page = match &incident.about {
-        FindingSubject::Lock(path) => Page::Lock(path.to_string()),
-        FindingSubject::Queue(path) => Page::Queue(path.to_string()),
-        FindingSubject::Sessions(_) => Page::Waits,
-        FindingSubject::Directory(_) => Page::Findings,
+        FindingScope::Lock(path) => Page::Lock(path.to_string()),
+        FindingScope::Queue(path) => Page::Queue(path.to_string()),
+        FindingScope::Sessions(_) => Page::Waits,
+        FindingScope::Directory(_) => Page::Findings,
     };
 
     let middle = |until: Timestamp| Timestamp(incident.since.0 + (until.0 - incident.since.0) / 2);

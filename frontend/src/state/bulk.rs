@@ -19,7 +19,7 @@ const MAX_RESULTS: usize = 10_000;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BulkReview {
     pub(crate) cluster: String,
-    pub(crate) subject: ZnodePath,
+    pub(crate) scope: ZnodePath,
     pub(crate) request: BulkRequest,
 }
 

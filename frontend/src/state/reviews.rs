@@ -22,7 +22,7 @@ pub(crate) struct Review {
     pub(crate) cluster: String,
     pub(crate) action: Action,
     /// The lock or queue.
-    pub(crate) subject: ZnodePath,
+    pub(crate) scope: ZnodePath,
     /// The target when the dialog was opened; `None` if the action has no existing target.
     pub(crate) seen: Option<ExpectedZnode>,
 }
@@ -43,14 +43,14 @@ impl Review {
             .as_ref()
             .map(|seen| &seen.path)
             .or_else(|| self.action.path())
-            .unwrap_or(&self.subject)
+            .unwrap_or(&self.scope)
     }
 
     pub(crate) fn title(&self) -> String {
         match &self.action {
             Action::Evict(owner) => owner.session.to_string(),
             Action::Delete(target) => target.path.to_string(),
-            _ => self.subject.to_string(),
+            _ => self.scope.to_string(),
         }
     }
 
@@ -193,7 +193,7 @@ impl Reviews {
     }
 
     /// Opens the review dialog for an action on the current cluster.
-    pub(crate) fn start(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
+    pub(crate) fn start(self, scope: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
@@ -201,18 +201,13 @@ impl Reviews {
         self.open.set(Some(Review {
             cluster: route.cluster,
             action,
-            subject,
+            scope,
             seen,
         }));
     }
 
     /// Like [`Self::start`], but waits until the current dialog has closed.
-    pub(crate) fn start_next(
-        self,
-        subject: ZnodePath,
-        action: Action,
-        seen: Option<ExpectedZnode>,
-    ) {
+    pub(crate) fn start_next(self, scope: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
@@ -220,7 +215,7 @@ impl Reviews {
         let review = Review {
             cluster: route.cluster,
             action,
-            subject,
+            scope,
             seen,
         };
         after_dialog_closes(move || self.open.set(Some(review)));
@@ -241,10 +236,10 @@ impl Reviews {
             .cloned();
 
         let cluster = request.cluster.clone();
-        let subject = plan.subject.clone();
+        let scope = plan.scope.clone();
         self.open.set(Some(Review {
             cluster,
-            subject,
+            scope,
             action: plan.action.clone(),
             seen,
         }));

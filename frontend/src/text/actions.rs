@@ -179,7 +179,7 @@ pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
 pub fn bulk_toast(progress: &BulkProgress) -> String {
     let done = format_number(u64::from(progress.done));
     let count = format_number(u64::from(progress.count));
-    let title = format!("{} {}", bulk_title(&progress.action), progress.subject);
+    let title = format!("{} {}", bulk_title(&progress.action), progress.scope);
     if progress.is_finished() {
         format!(
             "{title}: {}, {done} of {count} done",

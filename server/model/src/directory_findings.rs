@@ -1,7 +1,7 @@
 //! Findings that depend only on one directory. They are updated when the directory changes. Findings that depend on the time or on the
 //! servers are in `findings`.
 
-use zooscope_protocol::{Finding, FindingSubject, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use crate::members::{Directory, MemberKind};
 use crate::tree::Znode;
@@ -34,7 +34,7 @@ pub(crate) fn lock_finding(
     Finding::new(
         code,
         severity,
-        FindingSubject::Lock(lock.clone()),
+        FindingScope::Lock(lock.clone()),
         sentence,
         members,
     )
@@ -87,11 +87,11 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
     );
 
-    let subject = FindingSubject::Directory(path.clone());
+    let scope = FindingScope::Directory(path.clone());
     Some(Finding::new(
         "sequence_end",
         severity,
-        subject,
+        scope,
         sentence,
         vec![path.clone()],
     ))
@@ -121,11 +121,11 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client."
     );
 
-    let subject = FindingSubject::Directory(path.clone());
+    let scope = FindingScope::Directory(path.clone());
     Some(Finding::new(
         "list_size",
         severity,
-        subject,
+        scope,
         sentence,
         vec![path.clone()],
     ))
@@ -138,7 +138,7 @@ pub(crate) fn foreign_item(
     kind: MemberKind,
 ) -> Option<Finding> {
     let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
-    let subject = FindingSubject::Queue(queue.path.clone());
+    let scope = FindingScope::Queue(queue.path.clone());
     let members = name
         .and_then(|name| items.child(name).ok())
         .into_iter()
@@ -152,7 +152,7 @@ pub(crate) fn foreign_item(
         return Some(Finding::new(
             "growing_name",
             Severity::Warn,
-            subject,
+            scope,
             sentence,
             members,
         ));
@@ -171,7 +171,7 @@ pub(crate) fn foreign_item(
     Some(Finding::new(
         "foreign_child",
         severity,
-        subject,
+        scope,
         sentence,
         members,
     ))

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::FindingCount;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{Finding, FindingSubject, Rollback, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, Rollback, Severity, Timestamp, ZnodePath};
 
 use crate::catalog::is_left_over;
 use crate::state::ClusterState;
@@ -119,9 +119,9 @@ pub fn finding_counts(findings: &[Finding]) -> Vec<FindingCount> {
 fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) -> Finding {
     let mut finding = finding.clone();
     if state.lock(path).is_some() {
-        finding.about = FindingSubject::Lock(path.clone());
+        finding.about = FindingScope::Lock(path.clone());
     } else if state.queue(path).is_some() {
-        finding.about = FindingSubject::Queue(path.clone());
+        finding.about = FindingScope::Queue(path.clone());
     }
 
     if finding.code == "list_size"
@@ -171,7 +171,7 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
     Finding::new(
         "deadlock",
         Severity::Critical,
-        FindingSubject::Sessions(sessions),
+        FindingScope::Sessions(sessions),
         sentence,
         evidence,
     )
@@ -189,12 +189,12 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
          backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
          clients that were connected before."
     );
-    let subject = FindingSubject::Directory(ZnodePath::root());
+    let scope = FindingScope::Directory(ZnodePath::root());
 
     found.push(Finding::new(
         "zxid_went_back",
         Severity::Critical,
-        subject,
+        scope,
         sentence,
         Vec::new(),
     ));
@@ -227,11 +227,11 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
         );
 
         let members = path.child(name).into_iter().collect();
-        let subject = FindingSubject::Directory(path.clone());
+        let scope = FindingScope::Directory(path.clone());
         found.push(Finding::new(
             "left_over_directories",
             Severity::Info,
-            subject,
+            scope,
             sentence,
             members,
         ));

@@ -122,7 +122,7 @@ fn no_snapshot() -> Refusal {
 /// A plan without its digest. The digest covers the serialized fields.
 #[derive(Default, Serialize)]
 struct Draft {
-    subject: ZnodePath,
+    scope: ZnodePath,
     steps: Vec<Step>,
     guards: Vec<PlanMessage>,
     #[serde(skip)]
@@ -150,20 +150,20 @@ struct DigestInput<'a> {
 struct ItemDigestInput<'a> {
     cluster: &'a str,
     action: &'a Action,
-    subject: &'a ZnodePath,
+    scope: &'a ZnodePath,
     guards: Vec<&'a str>,
 }
 
 impl Draft {
-    fn new(subject: ZnodePath, confirm: Confirmation) -> Self {
+    fn new(scope: ZnodePath, confirm: Confirmation) -> Self {
         Self {
-            subject,
+            scope,
             confirm,
             ..Self::default()
         }
     }
 
-    /// A draft that is confirmed with the name of its subject.
+    /// A draft that is confirmed with the name of its scope.
     fn for_znode(path: &ZnodePath) -> Self {
         Self::new(
             path.clone(),
@@ -180,7 +180,7 @@ impl Draft {
         let digest = digest(&ItemDigestInput {
             cluster,
             action,
-            subject: &self.subject,
+            scope: &self.scope,
             guards,
         });
 
@@ -201,7 +201,7 @@ impl Draft {
             draft: &self,
         });
         let Self {
-            subject,
+            scope,
             steps,
             guards,
             warnings,
@@ -215,7 +215,7 @@ impl Draft {
         Plan {
             digest,
             action,
-            subject,
+            scope,
             steps,
             guards,
             warnings,

@@ -121,7 +121,7 @@ pub struct BulkPlan {
     /// The action on each item.
     pub action: BulkAction,
     /// The queue, or the closest common ancestor of all items.
-    pub subject: ZnodePath,
+    pub scope: ZnodePath,
     /// The number of items, or of transactions to restore.
     pub count: u32,
     /// The number of transactions.
@@ -149,7 +149,7 @@ pub struct BulkProgress {
     /// The action on each item.
     pub action: BulkAction,
     /// The queue, or the closest common ancestor of all items.
-    pub subject: ZnodePath,
+    pub scope: ZnodePath,
     /// The user who started it. `None` if it is only planned.
     pub who: Option<String>,
     pub state: BulkState,

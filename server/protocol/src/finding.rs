@@ -14,7 +14,7 @@ pub struct Finding {
     pub severity: Severity,
     /// The problem and its evidence.
     pub sentence: String,
-    pub about: FindingSubject,
+    pub about: FindingScope,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
 }
@@ -22,7 +22,7 @@ pub struct Finding {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum FindingSubject {
+pub enum FindingScope {
     Lock(ZnodePath),
     Queue(ZnodePath),
     /// A directory that is neither a lock nor a queue.
@@ -45,7 +45,7 @@ impl Finding {
     pub fn new(
         code: &str,
         severity: Severity,
-        about: FindingSubject,
+        about: FindingScope,
         sentence: String,
         members: Vec<ZnodePath>,
     ) -> Self {
@@ -59,7 +59,7 @@ impl Finding {
     }
 }
 
-impl FindingSubject {
+impl FindingScope {
     /// `None` for sessions.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
@@ -69,7 +69,7 @@ impl FindingSubject {
     }
 }
 
-impl fmt::Display for FindingSubject {
+impl fmt::Display for FindingScope {
     /// The path, or the sessions.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

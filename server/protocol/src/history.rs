@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, FindingSubject, LockMode, SessionId, Severity, Timestamp, ZnodePath};
+use crate::{Event, FindingScope, LockMode, SessionId, Severity, Timestamp, ZnodePath};
 
 /// Answer to `GET /clusters/C/history`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -185,7 +185,7 @@ pub struct Incident {
     pub code: String,
     /// The highest severity that it reached.
     pub severity: Severity,
-    pub about: FindingSubject,
+    pub about: FindingScope,
     /// The problem and its evidence.
     pub sentence: String,
     /// When the finding began.

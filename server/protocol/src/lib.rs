@@ -38,7 +38,7 @@ pub use cluster::{
 };
 pub use delta::Delta;
 pub use event::{Event, EventKind};
-pub use finding::{Finding, FindingCount, FindingSubject, Severity};
+pub use finding::{Finding, FindingCount, FindingScope, Severity};
 pub use frame::{ClientFrame, ServerFrame, SubscriptionId};
 pub use ids::{RevisionId, SessionId, Timestamp, Zxid};
 pub use lock::{Confidence, Lock, LockKind, LockMode, Member, MemberState, RecipeNames};

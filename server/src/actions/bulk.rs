@@ -127,9 +127,9 @@ impl ActionContext {
         let audit = &self.app.audit;
         let principal = &self.principal;
         let kind = job.plan.action.name();
-        let subject = Some(&job.plan.subject);
+        let scope = Some(&job.plan.scope);
         audit
-            .record_if_denied(principal, kind, Some(self.name()), subject, started)
+            .record_if_denied(principal, kind, Some(self.name()), scope, started)
             .await?;
         Ok(self.redacted_progress(&job, 0, 0))
     }
@@ -211,7 +211,7 @@ impl ActionContext {
         job.request_stop();
         let detail = format!(
             "stop the bulk {digest} of `{}` in {}",
-            job.plan.subject,
+            job.plan.scope,
             self.name()
         );
 
@@ -238,7 +238,7 @@ impl ActionContext {
 
     fn can_see(&self, job: &BulkJob) -> bool {
         let visibility = self.app.authorizer.visibility(&self.principal, self.name());
-        job.cluster == self.name() && visibility.can_see(&job.plan.subject)
+        job.cluster == self.name() && visibility.can_see(&job.plan.scope)
     }
 
     fn visible_job(&self, digest: &str) -> Result<Arc<BulkJob>, Refusal> {
@@ -397,7 +397,7 @@ impl BulkJob {
         BulkProgress {
             digest: self.plan.digest.clone(),
             action: self.plan.action.clone(),
-            subject: self.plan.subject.clone(),
+            scope: self.plan.scope.clone(),
             who: progress.started_by.clone(),
             state: progress.state.unwrap_or(BulkState::Planned),
             stop_reason: progress.reason.clone(),
@@ -468,7 +468,7 @@ mod tests {
             plan: BulkPlan {
                 digest: "d".into(),
                 action: BulkAction::Delete {},
-                subject: ZnodePath::root(),
+                scope: ZnodePath::root(),
                 count: 3,
                 batches: 1,
                 refused: Vec::new(),

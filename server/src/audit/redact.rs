@@ -38,7 +38,7 @@ pub(super) fn redact_snapshot(snapshot: ZnodeSnapshot, config: &Audit) -> AuditS
 pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
     plan.remove_password_hashes();
     let masked = plan_paths(&plan)
-        .chain([&plan.subject])
+        .chain([&plan.scope])
         .chain(plan.identities.iter().map(|znode| &znode.path))
         .chain(plan.excluded.iter().map(|znode| &znode.path))
         .any(|path| is_masked(path, config));
@@ -66,7 +66,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         identities,
         excluded,
         digest: _,
-        subject: _,
+        scope: _,
         confirm: _,
     } = &mut plan;
     truncate_data(action, data_bytes);

@@ -21,7 +21,7 @@ fn new_log() -> (tempfile::TempDir, AuditLog) {
 pub(crate) fn plan(path: &str) -> Plan {
     let json = serde_json::json!({
         "digest": "d", "action": {"type": "release", "path": path, "czxid": "7", "version": 0, "session": "0x1"},
-        "subject": ZnodePath::parse(path).unwrap().parent().unwrap(), "steps": [], "guards": [], "warnings": [],
+        "scope": ZnodePath::parse(path).unwrap().parent().unwrap(), "steps": [], "guards": [], "warnings": [],
         "effects": [{"code": "next_holder", "sentence": "a long name acquires"}], "confirm": {"what": "w", "expected": "e"},
         "identities": [{"path": path, "czxid": "7", "version": 0, "session": "0x1", "created": "2026-01-01T00:00:00Z", "identity": "a long name"}]
     });

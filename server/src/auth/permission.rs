@@ -150,7 +150,7 @@ pub fn plan_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
 /// The paths of a plan with their parents.
 pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
     let mut paths = with_parents(plan_paths(plan));
-    paths.insert(plan.subject.clone());
+    paths.insert(plan.scope.clone());
     if let Action::DeleteTree(target) = &plan.action {
         paths.extend(target.path.parent());
     }

@@ -19,8 +19,8 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingSubject,
-    Item, Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
+    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingScope, Item,
+    Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
 use super::permission::named_paths;
@@ -104,7 +104,7 @@ impl Visibility {
 
         let mut paths = finding.about.path().into_iter().chain(&finding.members);
         // A deadlock names its sessions by data of any lock.
-        let is_masked = matches!(finding.about, FindingSubject::Sessions(_))
+        let is_masked = matches!(finding.about, FindingScope::Sessions(_))
             || paths.clone().any(|path| !self.can_see_data(path));
         let is_visible = paths.all(|path| self.can_see(path));
         if is_masked {
@@ -448,7 +448,7 @@ impl VisibleRevision {
             .identities
             .iter()
             .filter_map(|znode| views::lock_around(&self.revision, &znode.path));
-        let locks: BTreeSet<ZnodePath> = locks.chain([plan.subject.clone()]).collect();
+        let locks: BTreeSet<ZnodePath> = locks.chain([plan.scope.clone()]).collect();
         let mut names: BTreeSet<String> = locks
             .iter()
             .flat_map(|lock| views::hidden_names(&self.revision, lock))

@@ -205,7 +205,7 @@ fn describe(plan: &Plan, cluster: &str) -> String {
     let mut text = format!(
         "Plan: {} {} in cluster {cluster}\n",
         plan.action.name(),
-        cell(&plan.subject)
+        cell(&plan.scope)
     );
     for znode in plan.deleted_znodes() {
         text += &format!("  Deletes  {}\n", cell(&znode.path));

@@ -125,10 +125,10 @@ pub(super) async fn mute(
     }
 
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
-    let subject = format!("incident {number} ({}, {})", finding.code, finding.about);
+    let scope = format!("incident {number} ({}, {})", finding.code, finding.about);
     let detail = match until {
-        Some(until) => format!("mute {subject} until {until:#}"),
-        None => format!("end the mute of {subject}"),
+        Some(until) => format!("mute {scope} until {until:#}"),
+        None => format!("end the mute of {scope}"),
     };
     app.audit
         .record_cluster_event(principal, "mute", cluster, path, detail)
@@ -371,7 +371,7 @@ fn escape_markdown(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{FindingSubject, SessionId, Severity};
+    use zooscope_protocol::{FindingScope, SessionId, Severity};
 
     use super::*;
 
@@ -393,7 +393,7 @@ mod tests {
 
     #[test]
     fn report_lists_actions_at_the_lock() {
-        let lock = FindingSubject::Lock(ZnodePath::parse("/locks/pay").unwrap());
+        let lock = FindingScope::Lock(ZnodePath::parse("/locks/pay").unwrap());
         let sentence = "<b>x</b> has been waiting.".to_owned();
         let finding = Finding::new(
             "waiting_long",

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::{Finding, FindingSubject, SessionId, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath};
 
 use super::summary::KEEP_MS;
 use crate::auth::Visibility;
@@ -41,7 +41,7 @@ pub struct IncidentRecord {
     pub announced: Option<Severity>,
 }
 
-type FindingKey = (String, FindingSubject);
+type FindingKey = (String, FindingScope);
 
 fn key(finding: &Finding) -> FindingKey {
     (finding.code.clone(), finding.about.clone())
@@ -92,7 +92,7 @@ impl Incidents {
         let mut incidents = Self::default();
         for record in records {
             if record.until.is_none() {
-                let is_queue = matches!(record.finding.about, FindingSubject::Queue(_));
+                let is_queue = matches!(record.finding.about, FindingScope::Queue(_));
                 let later = ClockReading {
                     instant: now.instant + queue_threshold,
                     time: now.time,
@@ -316,7 +316,7 @@ impl Incidents {
     /// The locks of open incidents.
     pub(super) fn open_locks(&self) -> impl Iterator<Item = &ZnodePath> {
         self.open.keys().filter_map(|(_, about)| match about {
-            FindingSubject::Lock(path) => Some(path),
+            FindingScope::Lock(path) => Some(path),
             _ => None,
         })
     }
@@ -438,7 +438,7 @@ mod tests {
         }
     }
 
-    fn finding(code: &str, severity: Severity, about: FindingSubject) -> Finding {
+    fn finding(code: &str, severity: Severity, about: FindingScope) -> Finding {
         Finding::new(code, severity, about, format!("{severity:?}"), Vec::new())
     }
 
@@ -446,7 +446,7 @@ mod tests {
         finding(
             "waiting_long",
             severity,
-            FindingSubject::Lock(ZnodePath::parse("/l").unwrap()),
+            FindingScope::Lock(ZnodePath::parse("/l").unwrap()),
         )
     }
 
@@ -539,7 +539,7 @@ mod tests {
     #[test]
     fn restart_keeps_open_incidents() {
         let folder = tempfile::tempdir().unwrap();
-        let queue = FindingSubject::Queue(ZnodePath::parse("/q").unwrap());
+        let queue = FindingScope::Queue(ZnodePath::parse("/q").unwrap());
         let findings = [
             lock(Severity::Warn),
             finding("no_consumer", Severity::Warn, queue),

@@ -9,7 +9,7 @@ use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::ContentionMap;
-use zooscope_protocol::{ClusterStatus, Finding, FindingSubject, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Finding, FindingScope, SessionId, Timestamp, ZnodePath};
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
@@ -230,12 +230,12 @@ fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
         .iter()
         .filter_map(|path| revision.tree.get(path)?.stat().owner());
     let waiting = match &finding.about {
-        FindingSubject::Lock(path) => views::waiting_sessions(revision, path)
+        FindingScope::Lock(path) => views::waiting_sessions(revision, path)
             .flatten()
             .take(MAX_WAITING)
             .collect(),
-        FindingSubject::Sessions(sessions) => sessions.clone(),
-        FindingSubject::Queue(_) | FindingSubject::Directory(_) => Vec::new(),
+        FindingScope::Sessions(sessions) => sessions.clone(),
+        FindingScope::Queue(_) | FindingScope::Directory(_) => Vec::new(),
     };
 
     let mut known = HashSet::new();

@@ -49,9 +49,9 @@ pub(crate) fn summary(
     let members = Memo::new(move |_| Members::of(target));
     let first = review.seen.clone().map(|seen| match review.action {
         Action::Release(_) | Action::Revoke(_) => holder(seen, members, gone),
-        Action::Cure(_) => subject("Znode", &seen),
-        _ if seen.path == review.subject => subject("Znode", &seen),
-        _ => subject("Item", &seen),
+        Action::Cure(_) => target_card("Znode", &seen),
+        _ if seen.path == review.scope => target_card("Znode", &seen),
+        _ => target_card("Item", &seen),
     });
 
     let mut next = 0;
@@ -169,7 +169,7 @@ fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> Any
     .into_any()
 }
 
-fn subject(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
+fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
     view! {
         <li>
             <span class="marker holds" aria-hidden="true"></span>

@@ -23,7 +23,7 @@ pub(crate) fn replan_on_change(
         let review = review.read_value();
         let view = match &review.action {
             Action::Release(_) | Action::Revoke(_) => View::Lock {
-                path: review.subject.clone(),
+                path: review.scope.clone(),
             },
             Action::Evict(owner) => View::Session {
                 session: owner.session,
@@ -40,7 +40,7 @@ pub(crate) fn replan_on_change(
         let Review {
             cluster,
             action,
-            subject,
+            scope,
             ..
         } = review.get_value();
 
@@ -49,7 +49,7 @@ pub(crate) fn replan_on_change(
             _ => Some((
                 cluster,
                 View::Queue {
-                    path: subject,
+                    path: scope,
                     start: 0,
                     limit: 1,
                 },

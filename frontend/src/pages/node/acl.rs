@@ -250,7 +250,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
             };
             let review = BulkReview {
                 cluster: route.cluster,
-                subject: znode.path,
+                scope: znode.path,
                 request,
             };
             after_dialog_closes(move || bulk_jobs.review(review));

@@ -152,7 +152,7 @@ fn bulk_button(
 
         bulk_jobs.review(BulkReview {
             cluster: route.cluster,
-            subject: queue,
+            scope: queue,
             request,
         });
     };

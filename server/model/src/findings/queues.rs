@@ -1,7 +1,7 @@
 //! Stalled queues, items that are taken for too long, and poison items.
 
 use zooscope_protocol::{
-    Finding, FindingSubject, Item, QueueKind, Severity, Stat, Timestamp, ZnodePath,
+    Finding, FindingScope, Item, QueueKind, Severity, Stat, Timestamp, ZnodePath,
 };
 
 use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
@@ -23,7 +23,7 @@ fn queue_finding(
     Finding::new(
         code,
         severity,
-        FindingSubject::Queue(queue.clone()),
+        FindingScope::Queue(queue.clone()),
         sentence,
         members,
     )

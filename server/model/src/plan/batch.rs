@@ -76,10 +76,10 @@ fn combine(
 
         let plan = plan(action)?;
         if draft.identities.is_empty() {
-            draft.subject = plan.subject.clone();
+            draft.scope = plan.scope.clone();
         }
-        while !plan.subject.is_within(&draft.subject) {
-            draft.subject = draft.subject.parent().unwrap_or_default();
+        while !plan.scope.is_within(&draft.scope) {
+            draft.scope = draft.scope.parent().unwrap_or_default();
         }
 
         for step in plan.steps {

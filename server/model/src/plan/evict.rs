@@ -108,7 +108,7 @@ impl SessionHoldings<'_> {
             by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
 
-        let subject = by_lock
+        let scope = by_lock
             .keys()
             .next()
             .map(|path| (*path).clone())
@@ -184,7 +184,7 @@ impl SessionHoldings<'_> {
             warnings,
             effects: all_effects,
             excluded: self.excluded,
-            ..Draft::new(subject, confirm)
+            ..Draft::new(scope, confirm)
         }
     }
 }

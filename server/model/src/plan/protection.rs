@@ -19,7 +19,7 @@ pub(super) enum LockOrQueue<'a> {
 /// The lock or queue to which a znode belongs.
 struct Owner<'a> {
     path: ZnodePath,
-    subject: LockOrQueue<'a>,
+    lock_or_queue: LockOrQueue<'a>,
     /// Whether the znode is a member or below one. Otherwise it is the directory of members.
     is_member: bool,
 }
@@ -34,7 +34,7 @@ pub(super) fn check_change(
         return Ok(Vec::new());
     };
     if owner.is_member && owner.protection().is_none() {
-        let kind = owner.subject.kind();
+        let kind = owner.lock_or_queue.kind();
         let advice = match kind {
             "group" => "stop its client",
             "lock" => "use the action `release`",
@@ -58,8 +58,8 @@ pub(super) fn check_new_child(
     let Some(owner) = owner(state, parent) else {
         return Ok(Vec::new());
     };
-    if owner.subject.is_certain() && owner.protection().is_none() {
-        let kind = owner.subject.kind();
+    if owner.lock_or_queue.is_certain() && owner.protection().is_none() {
+        let kind = owner.lock_or_queue.kind();
         let path = &owner.path;
         let advice = if kind == "queue" {
             "use the action `put`"
@@ -95,15 +95,16 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
             queue_of_claims(state, &directory),
         ];
         for path in candidates.into_iter().flatten() {
-            let Some(subject) = LockOrQueue::at(state, &path) else {
+            let Some(lock_or_queue) = LockOrQueue::at(state, &path) else {
                 continue;
             };
 
-            let is_member = subject.has_member(state, &path, child.as_ref().unwrap_or(&directory));
+            let is_member =
+                lock_or_queue.has_member(state, &path, child.as_ref().unwrap_or(&directory));
             if is_member || child.is_none() {
                 return Some(Owner {
                     path,
-                    subject,
+                    lock_or_queue,
                     is_member,
                 });
             }
@@ -196,12 +197,12 @@ impl<'a> LockOrQueue<'a> {
 impl Owner<'_> {
     /// Why a change needs a policy rule that allows it. `None` if it needs none.
     fn protection(&self) -> Option<String> {
-        match self.subject.recipe().protection {
+        match self.lock_or_queue.recipe().protection {
             Some(reason) => Some(reason.to_owned()),
-            None if self.is_member && !self.subject.is_certain() => Some(format!(
+            None if self.is_member && !self.lock_or_queue.is_certain() => Some(format!(
                 "`{}` only looks like a {}, and its clients may fail if a member changes.",
                 self.path,
-                self.subject.kind()
+                self.lock_or_queue.kind()
             )),
             None => None,
         }
@@ -212,7 +213,7 @@ impl Owner<'_> {
             return PlanMessage::new(Plan::PROTECTION_WARNING, reason);
         }
 
-        let kind = self.subject.kind();
+        let kind = self.lock_or_queue.kind();
         let sentence = format!(
             "Clients of the {kind} `{}` may depend on this znode.",
             self.path

@@ -98,7 +98,7 @@ fn recreate(
 ) -> Result<Draft, Refusal> {
     let mut steps = Vec::new();
     let mut restored = BTreeSet::new();
-    let mut subject = first.path.parent().unwrap_or_default();
+    let mut scope = first.path.parent().unwrap_or_default();
     let mut warnings: Vec<PlanMessage> = Vec::new();
     for znode in deleted {
         if state.tree.get(&znode.path).is_some() {
@@ -124,7 +124,7 @@ fn recreate(
                     steps.push(Step::TryLock { path });
                 }
                 warnings = queue_warnings(&path, queue);
-                subject = path;
+                scope = path;
             }
         }
 
@@ -143,7 +143,7 @@ fn recreate(
     };
 
     Ok(Draft {
-        subject,
+        scope,
         steps,
         guards: vec![PlanMessage::new(
             "name_is_free",

@@ -185,13 +185,13 @@ pub fn deletable_tree<'a>(
     }
 
     warnings.extend(ephemerals_warning(&owners));
-    let subject = match znodes.len() {
+    let count = match znodes.len() {
         1 => "The znode is".to_owned(),
         count => format!("{count} znodes are"),
     };
     let mut effects = vec![PlanMessage::new(
         "is_gone",
-        format!("{subject} deleted, with {bytes} bytes of data."),
+        format!("{count} deleted, with {bytes} bytes of data."),
     )];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
 
@@ -223,15 +223,15 @@ fn check_unused(
 ) -> Result<Vec<PlanMessage>, Refusal> {
     let mut likely = Vec::new();
     for (path, _) in znodes {
-        let Some(subject) = LockOrQueue::at(state, path) else {
+        let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
-        if subject.recipe().protection.is_some() || !subject.is_in_use() {
+        if lock_or_queue.recipe().protection.is_some() || !lock_or_queue.is_in_use() {
             continue;
         }
 
-        let kind = subject.kind();
-        if subject.is_certain() {
+        let kind = lock_or_queue.kind();
+        if lock_or_queue.is_certain() {
             let in_use = match kind {
                 "queue" => format!("an item of the queue `{path}` is being processed"),
                 _ => format!("the lock `{path}` is held"),
@@ -258,12 +258,12 @@ pub(super) fn recipe_warnings(
     let mut protection = Vec::new();
     let mut others = Vec::new();
     for (path, _) in znodes.iter().skip(1) {
-        let Some(subject) = LockOrQueue::at(state, path) else {
+        let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
-        match subject.recipe().protection {
+        match lock_or_queue.recipe().protection {
             Some(reason) => protection.push(format!("It contains `{path}`. {reason}")),
-            None => others.push(format!("the {} `{path}`", subject.kind())),
+            None => others.push(format!("the {} `{path}`", lock_or_queue.kind())),
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::Overview;
-use zooscope_protocol::{Finding, FindingSubject, Lock, LockKind, Queue, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, Lock, LockKind, Queue, Severity, ZnodePath};
 
 use super::queues::item_count;
 use super::{deadlocks, finding_counts, lock, queue, queue_paths};
@@ -44,7 +44,7 @@ pub fn overview(revision: &Revision) -> Overview {
         .all
         .iter()
         .filter_map(|finding| match &finding.about {
-            FindingSubject::Lock(path) => Some(path),
+            FindingScope::Lock(path) => Some(path),
             _ => None,
         });
 

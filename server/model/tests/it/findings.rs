@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::{Revision, plan, views};
-use zooscope_protocol::{Action, ClientInfo, FindingSubject, Severity, Target, Timestamp};
+use zooscope_protocol::{Action, ClientInfo, FindingScope, Severity, Target, Timestamp};
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
@@ -115,7 +115,7 @@ fn long_wait_is_reported_except_in_elections() {
     let finding = expect_finding(&later, "waiting_long");
     assert_eq!(
         (finding.severity, &finding.about),
-        (Severity::Warn, &FindingSubject::Lock(at("/l")))
+        (Severity::Warn, &FindingScope::Lock(at("/l")))
     );
     assert!(finding.sentence.contains("0x0000000000000002"));
 
@@ -331,7 +331,7 @@ fn left_over_directories_are_counted_in_one_finding() {
     let finding = expect_finding(&now, "left_over_directories");
     assert_eq!(
         (finding.severity, &finding.about),
-        (Severity::Info, &FindingSubject::Directory(at("/locks")))
+        (Severity::Info, &FindingScope::Directory(at("/locks")))
     );
     assert_contains(&finding.sentence, "55 empty directories");
 
@@ -662,16 +662,16 @@ fn sequence_end_is_reported_for_lock_or_queue() {
         zk.tree.put(&at(path), record);
     }
 
-    let subjects: Vec<FindingSubject> = findings(&zk.revision())
+    let scopes: Vec<FindingScope> = findings(&zk.revision())
         .into_iter()
         .map(|finding| finding.about)
         .collect();
 
     assert_eq!(
-        subjects,
+        scopes,
         [
-            FindingSubject::Lock(at("/l")),
-            FindingSubject::Directory(at("/plain"))
+            FindingScope::Lock(at("/l")),
+            FindingScope::Directory(at("/plain"))
         ]
     );
 }
@@ -705,7 +705,7 @@ fn growing_queue_is_reported_with_time_until_full() {
     let finding = expect_finding(&now, "list_size");
     assert_eq!(
         (finding.severity, finding.about),
-        (Severity::Warn, FindingSubject::Queue(at("/q")))
+        (Severity::Warn, FindingScope::Queue(at("/q")))
     );
 
     assert!(

@@ -574,7 +574,7 @@ fn batch_combines_single_plans() {
         (1, 1 + 3 * 2),
         "the directory is created once"
     );
-    assert_eq!(plan.subject, at(queue));
+    assert_eq!(plan.scope, at(queue));
     assert_eq!(plan.confirm.expected, "3");
 
     let tail = |item: &Item| Action::Requeue(Target::from(item).into());

@@ -12,7 +12,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath,
+    Content, Finding, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -294,11 +294,11 @@ fn lock_recognised_by_watches_is_recorded() {
 #[test]
 fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
-        let subject = FindingSubject::Queue(at(queue));
+        let scope = FindingScope::Queue(at(queue));
         Finding::new(
             "no_consumer",
             Severity::Warn,
-            subject,
+            scope,
             "Nobody takes it.".to_owned(),
             Vec::new(),
         )

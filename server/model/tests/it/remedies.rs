@@ -462,7 +462,7 @@ fn evict_releases_all_locks_of_session() {
 
     let now = zk.revision();
     let planned = evict(&now, 1).unwrap();
-    assert_eq!(planned.subject, at("/a/four"));
+    assert_eq!(planned.scope, at("/a/four"));
 
     let locks: BTreeSet<_> = planned
         .deleted_znodes()

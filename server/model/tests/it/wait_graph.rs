@@ -6,7 +6,7 @@ use zooscope_model::views::deadlocks;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
-use zooscope_protocol::{FindingSubject, LockKind, MemberState, SessionId, Severity, ZnodePath};
+use zooscope_protocol::{FindingScope, LockKind, MemberState, SessionId, Severity, ZnodePath};
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{after_seconds, assert_contains, at, client_report, lock_at};
@@ -353,7 +353,7 @@ fn deadlock_is_reported_with_victim() {
     assert_eq!(findings.rows[0].severity, Severity::Critical);
     assert_eq!(
         findings.rows[0].about,
-        FindingSubject::Sessions(vec![SessionId(1), SessionId(2)])
+        FindingScope::Sessions(vec![SessionId(1), SessionId(2)])
     );
     assert_contains(&findings.rows[0].sentence, "holds /l/a and waits for /l/b");
 

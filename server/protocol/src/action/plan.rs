@@ -17,7 +17,8 @@ pub struct Plan {
     pub digest: String,
     pub action: Action,
     /// The affected lock or queue, or the first of several.
-    pub subject: ZnodePath,
+    #[serde(alias = "subject")]
+    pub scope: ZnodePath,
     /// The operations of the transaction, in order.
     pub steps: Vec<Step>,
     /// Preconditions. Each is checked again right before the execution.

@@ -35,7 +35,7 @@ const MAX_BATCH_BYTES: usize = 480 * 1024;
 struct JobDraft {
     action: BulkAction,
     batching: Batching,
-    subject: ZnodePath,
+    scope: ZnodePath,
     items: Vec<BulkItem>,
     requirements: Requirements,
     affected_paths: BTreeSet<ZnodePath>,
@@ -101,7 +101,7 @@ impl ActionContext {
         let action = request.action.clone();
         let mut items = Vec::new();
         let mut refused = Vec::new();
-        let (mut subject, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
+        let (mut scope, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
         let mut affected_paths = BTreeSet::new();
         let mut requirements = Requirements::default();
 
@@ -115,7 +115,7 @@ impl ActionContext {
                 Ok((action, plan, required)) => {
                     affected_paths.extend(permission::affected_paths(&plan));
                     requirements.merge(&required);
-                    subject = Some(common_ancestor(subject, plan.subject));
+                    scope = Some(common_ancestor(scope, plan.scope));
                     merge_messages(&mut warnings, plan.warnings);
                     items.push(BulkItem {
                         action,
@@ -128,7 +128,7 @@ impl ActionContext {
             }
         }
 
-        let Some(subject) = subject else {
+        let Some(scope) = scope else {
             return Err(match refused.first() {
                 Some(ExcludedZnode { path, code, detail }) => Refusal::new(
                     *code,
@@ -145,7 +145,7 @@ impl ActionContext {
             effects: vec![effect(&action)],
             action,
             batching: Batching::Items,
-            subject,
+            scope,
             items,
             requirements,
             affected_paths,
@@ -239,7 +239,7 @@ impl ActionContext {
 
         Ok(self.new_job(JobDraft {
             batching: Batching::Subtree,
-            subject: target.path.clone(),
+            scope: target.path.clone(),
             // Children come before their parents.
             items: tree.znodes.iter().rev().filter_map(item).collect(),
             action,
@@ -262,16 +262,16 @@ impl ActionContext {
         let paths = transactions
             .iter()
             .filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
-        let subject = paths.fold(None, |subject, path| Some(common_ancestor(subject, path)));
+        let scope = paths.fold(None, |scope, path| Some(common_ancestor(scope, path)));
 
-        let subject = subject.ok_or_else(|| {
+        let scope = scope.ok_or_else(|| {
             let detail =
                 "the audit log has no bulk job with this digest in this cluster that can be restored";
             Refusal::new(RefusalCode::NothingKept, detail)
         })?;
 
-        let affected_paths = std::iter::once(subject.clone())
-            .chain(subject.parent())
+        let affected_paths = std::iter::once(scope.clone())
+            .chain(scope.parent())
             .collect();
         let requirements =
             authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
@@ -284,7 +284,7 @@ impl ActionContext {
         Ok(self.new_job(JobDraft {
             action: BulkAction::Restore {},
             batching: Batching::Single,
-            subject,
+            scope,
             items: transactions.into_iter().map(item).collect(),
             requirements,
             affected_paths,
@@ -334,7 +334,7 @@ impl ActionContext {
             batches,
             effects,
             action,
-            subject: draft.subject,
+            scope: draft.scope,
             count,
             refused,
             refused_count,
@@ -498,14 +498,14 @@ fn merge_messages(messages: &mut Vec<PlanMessage>, more: Vec<PlanMessage>) {
     }
 }
 
-fn common_ancestor(subject: Option<ZnodePath>, other: ZnodePath) -> ZnodePath {
-    let Some(mut subject) = subject else {
+fn common_ancestor(scope: Option<ZnodePath>, other: ZnodePath) -> ZnodePath {
+    let Some(mut scope) = scope else {
         return other;
     };
-    while !other.is_within(&subject) {
-        subject = subject.parent().unwrap_or_else(ZnodePath::root);
+    while !other.is_within(&scope) {
+        scope = scope.parent().unwrap_or_else(ZnodePath::root);
     }
-    subject
+    scope
 }
 
 fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {

@@ -260,7 +260,7 @@ impl BulkRun {
             Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
         execution.entry.detail = Some(job_detail(&self.job.plan.digest));
         if execution.restored.is_empty() {
-            execution.entry.path = Some(execution.plan.subject.to_string());
+            execution.entry.path = Some(execution.plan.scope.to_string());
         }
         Ok(execution)
     }
@@ -337,7 +337,7 @@ impl BulkRun {
     fn paths_of<'a>(&'a self, batch: &'a [Action]) -> impl Iterator<Item = &'a ZnodePath> {
         batch
             .iter()
-            .map(|action| action.path().unwrap_or(&self.job.plan.subject))
+            .map(|action| action.path().unwrap_or(&self.job.plan.scope))
     }
 
     /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
