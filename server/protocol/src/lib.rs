@@ -11,6 +11,7 @@ pub mod delta;
 pub mod duration;
 pub mod escape;
 pub mod event;
+pub mod fact;
 pub mod finding;
 pub mod frame;
 pub mod history;
@@ -21,6 +22,7 @@ pub mod path;
 pub mod path_pattern;
 pub mod queue;
 pub mod recipe;
+pub mod redact;
 pub mod remedy;
 pub mod replica;
 #[cfg(feature = "schema")]
@@ -29,6 +31,7 @@ pub mod search;
 pub mod session;
 pub mod stat;
 pub mod view;
+pub mod wording;
 pub mod znode;
 
 pub use action::{Action, Outcome, Plan, PlanMessage, Refusal, RefusalCode, Step, Target};

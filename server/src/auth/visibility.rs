@@ -14,6 +14,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{Declaration, RecipeTrial};
+use zooscope_protocol::redact::Reader;
 use zooscope_protocol::remedy::{HolderRemedies, Remedy};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
@@ -130,6 +131,20 @@ impl Visibility {
             hidden: start(&self.hidden),
             masked: start(&self.masked),
         }
+    }
+}
+
+impl Reader for Visibility {
+    fn is_unrestricted(&self) -> bool {
+        Self::is_unrestricted(self)
+    }
+
+    fn can_see(&self, path: &ZnodePath) -> bool {
+        Self::can_see(self, path)
+    }
+
+    fn can_see_data(&self, path: &ZnodePath) -> bool {
+        Self::can_see_data(self, path)
     }
 }
 

@@ -1,0 +1,103 @@
+//! Facts: what the console tells its users, as enums with typed fields. [`Statement`] sends one with its code and its sentence.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::redact::Redact;
+use crate::wording::Wording;
+
+mod statement;
+
+pub use statement::Statement;
+
+pub use crate::wording::values::{Client, Excerpt, FactPath, Verbatim};
+
+/// One kind of fact, such as the warnings of plans.
+pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {
+    /// The stable codes of this kind. In JSON they are in lower case with underscores.
+    type Code: Debug + Copy + Eq + Hash + Serialize + DeserializeOwned;
+
+    fn code(&self) -> Self::Code;
+}
+
+/// Declares a fact, or a part of one, and redacts each of its fields, so that a new field cannot be forgotten.
+///
+/// `#[code(Name)]` before an enum also declares an enum with one code for each variant, and implements [`Fact`].
+macro_rules! fact {
+    (
+        #[code($code:ident)]
+        $(#[$meta:meta])*
+        pub enum $name:ident {
+            $($(#[$variant_meta:meta])* $variant:ident $({ $($fields:tt)* })?),* $(,)?
+        }
+    ) => {
+        $crate::fact::fact!(
+            $(#[$meta])*
+            pub enum $name { $($(#[$variant_meta])* $variant $({ $($fields)* })?),* }
+        );
+
+        #[doc = concat!("The codes of `", stringify!($name), "`.")]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        #[derive(serde::Serialize, serde::Deserialize)]
+        #[derive(strum::Display, strum::EnumIter, strum::EnumString, strum::IntoStaticStr)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[serde(rename_all = "snake_case")]
+        #[strum(serialize_all = "snake_case")]
+        pub enum $code { $($(#[$variant_meta])* $variant),* }
+
+        impl $crate::fact::Fact for $name {
+            type Code = $code;
+
+            fn code(&self) -> $code {
+                match self { $(Self::$variant { .. } => $code::$variant),* }
+            }
+        }
+    };
+    (
+        $(#[$meta:meta])*
+        pub enum $name:ident {
+            $($(#[$variant_meta:meta])* $variant:ident $({
+                $($(#[$field_meta:meta])* $field:ident: $type:ty),* $(,)?
+            })?),* $(,)?
+        }
+    ) => {
+        #[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[serde(rename_all = "snake_case")]
+        $(#[$meta])*
+        pub enum $name {
+            $($(#[$variant_meta])* $variant $({ $($(#[$field_meta])* $field: $type),* })?),*
+        }
+
+        impl $crate::redact::Redact for $name {
+            fn redact(&mut self, _reader: &dyn $crate::redact::Reader) {
+                match self {
+                    $(Self::$variant $({ $($field),* })? => {
+                        $($($crate::redact::Redact::redact($field, _reader);)*)?
+                    })*
+                }
+            }
+        }
+    };
+    (
+        $(#[$meta:meta])*
+        pub struct $name:ident {
+            $($(#[$field_meta:meta])* pub $field:ident: $type:ty),* $(,)?
+        }
+    ) => {
+        #[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        $(#[$meta])*
+        pub struct $name { $($(#[$field_meta])* pub $field: $type),* }
+
+        impl $crate::redact::Redact for $name {
+            fn redact(&mut self, reader: &dyn $crate::redact::Reader) {
+                $($crate::redact::Redact::redact(&mut self.$field, reader);)*
+            }
+        }
+    };
+}
+pub(crate) use fact;

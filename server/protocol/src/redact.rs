@@ -1,0 +1,60 @@
+//! Removes from an answer what its reader may not see.
+
+use std::net::IpAddr;
+
+use crate::{LockKind, LockMode, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid};
+
+/// The znodes that a user, or a receiver of alerts, may see.
+pub trait Reader {
+    /// Whether nothing is hidden or masked.
+    fn is_unrestricted(&self) -> bool;
+
+    /// Whether the reader may know that the znode exists.
+    fn can_see(&self, path: &ZnodePath) -> bool;
+
+    /// Whether the reader may see the data of the znode. False for a hidden znode.
+    fn can_see_data(&self, path: &ZnodePath) -> bool;
+}
+
+/// A value that can remove its hidden paths and masked data. Redacting twice changes nothing more.
+///
+/// `String` and [`ZnodePath`] don't implement it, so a fact with such a field does not compile.
+pub trait Redact {
+    fn redact(&mut self, reader: &dyn Reader);
+}
+
+impl<T: Redact> Redact for Option<T> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        if let Some(value) = self {
+            value.redact(reader);
+        }
+    }
+}
+
+impl<T: Redact> Redact for Vec<T> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for value in self {
+            value.redact(reader);
+        }
+    }
+}
+
+impl<T: Redact> Redact for Box<T> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        T::redact(self, reader);
+    }
+}
+
+/// Implements [`Redact`] for types that contain no path and no data of a znode.
+macro_rules! nothing_to_redact {
+    ($($name:ty),* $(,)?) => {
+        $(impl $crate::redact::Redact for $name {
+            fn redact(&mut self, _: &dyn $crate::redact::Reader) {}
+        })*
+    };
+}
+pub(crate) use nothing_to_redact;
+
+nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
+nothing_to_redact!(SessionId, Timestamp, Zxid);
+nothing_to_redact!(LockKind, LockMode, QueueKind, Severity);

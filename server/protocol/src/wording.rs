@@ -1,0 +1,15 @@
+//! The English sentences for all facts. Only this module can turn a client, a path or data of a fact into text.
+//!
+//! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
+//! sentence stays the same.
+
+pub(crate) mod values;
+
+/// Replaces a sentence whose fact is unknown, for a reader who may not see everything.
+pub(crate) const OMITTED: &str =
+    "Details are omitted, because they may contain data that you may not see.";
+
+/// The sentence for a fact. Callers display a [`Statement`](crate::fact::Statement) instead.
+pub trait Wording {
+    fn sentence(&self) -> String;
+}

@@ -1,0 +1,138 @@
+//! The values in facts that a reader may not be allowed to see. They have no `Display`, and only the wording can read them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::redact::{Reader, Redact, nothing_to_redact};
+use crate::{Member, SessionId, ZnodePath};
+
+const HIDDEN: &str = "(hidden)";
+const MASKED: &str = "(masked)";
+
+/// The path of a znode. `null` if the znode is hidden from the reader.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FactPath(Option<ZnodePath>);
+
+/// Text from the data of a znode.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Excerpt {
+    /// The znode that contains it.
+    znode: FactPath,
+    /// `null` if that znode is masked or hidden.
+    text: Option<String>,
+}
+
+/// A client, known by one of its znodes.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Client {
+    znode: FactPath,
+    /// The name that the client has written into a znode, if any.
+    name: Option<Excerpt>,
+    /// `null` if the znode is persistent, or its owner is unknown.
+    session: Option<SessionId>,
+}
+
+/// Text that does not come from a znode: a user's name or reason, a setting, a server's address, the description of a recipe.
+/// Every reader gets it unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Verbatim(String);
+
+impl FactPath {
+    pub(super) fn text(&self) -> &str {
+        self.0.as_ref().map_or(HIDDEN, ZnodePath::as_str)
+    }
+
+    /// The last segment.
+    pub(super) fn name(&self) -> &str {
+        self.0.as_ref().map_or(HIDDEN, ZnodePath::name)
+    }
+}
+
+impl From<ZnodePath> for FactPath {
+    fn from(path: ZnodePath) -> Self {
+        Self(Some(path))
+    }
+}
+
+impl From<&ZnodePath> for FactPath {
+    fn from(path: &ZnodePath) -> Self {
+        path.clone().into()
+    }
+}
+
+impl Redact for FactPath {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.0.take_if(|path| !reader.can_see(path));
+    }
+}
+
+impl Excerpt {
+    pub fn new(znode: &ZnodePath, text: impl Into<String>) -> Self {
+        Self {
+            znode: znode.into(),
+            text: Some(text.into()),
+        }
+    }
+
+    pub(super) fn text(&self) -> &str {
+        self.text.as_deref().unwrap_or(MASKED)
+    }
+}
+
+impl Redact for Excerpt {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let znode = self.znode.0.as_ref();
+        if !znode.is_some_and(|path| reader.can_see_data(path)) {
+            self.text = None;
+        }
+        self.znode.redact(reader);
+    }
+}
+
+impl Client {
+    /// `name` is from the data of `znode`.
+    pub fn new(znode: &ZnodePath, name: Option<&str>, session: Option<SessionId>) -> Self {
+        Self {
+            znode: znode.into(),
+            name: name.map(|name| Excerpt::new(znode, name)),
+            session,
+        }
+    }
+
+    /// The client that has created a member of a lock.
+    pub fn of(member: &Member) -> Self {
+        Self::new(&member.path, member.identity.as_deref(), member.session)
+    }
+
+    /// For the start of a sentence.
+    pub(super) fn text(&self) -> String {
+        match (&self.name, self.session) {
+            (Some(name), Some(session)) => format!("{} (session {session})", name.text()),
+            (None, Some(session)) => format!("Session {session}"),
+            (Some(name), None) => name.text().to_owned(),
+            (None, None) => self.znode.name().to_owned(),
+        }
+    }
+}
+
+impl Redact for Client {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.znode.redact(reader);
+        self.name.redact(reader);
+    }
+}
+
+impl Verbatim {
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.0
+    }
+}
+
+nothing_to_redact!(Verbatim);
