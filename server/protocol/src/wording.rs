@@ -3,6 +3,8 @@
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
 
+#[cfg(all(test, feature = "facts"))]
+mod tests;
 pub(crate) mod values;
 
 /// Replaces a sentence whose fact is unknown, for a reader who may not see everything.

@@ -1,0 +1,104 @@
+//! Lists every sentence in snapshots, one for each kind of fact. `INSTA_UPDATE=always cargo test --lib wording` renews them.
+
+use std::fmt::{Display, Write};
+
+use strum::IntoEnumIterator;
+
+use crate::fact::{Client, Excerpt, Fact, FactPath, Statement};
+use crate::redact::{Reader, Redact};
+use crate::{SessionId, ZnodePath};
+
+const ROOT: &str = "/shop";
+const CLIENT_NAME: &str = "ledger-04";
+const DATA: &str = "order 4711";
+
+/// A path below `/shop`, such as `path("locks/pay")`.
+fn path(relative: &str) -> FactPath {
+    znode(relative).into()
+}
+
+fn znode(relative: &str) -> ZnodePath {
+    ZnodePath::parse(&format!("{ROOT}/{relative}")).unwrap()
+}
+
+fn session() -> SessionId {
+    SessionId(0x0100_0000_0000_002a)
+}
+
+fn client() -> Client {
+    let member = znode("locks/pay/lock-0000000007");
+    Client::new(&member, Some(CLIENT_NAME), Some(session()))
+}
+
+fn excerpt() -> Excerpt {
+    Excerpt::new(&znode("jobs/entry-0000000003"), DATA)
+}
+
+#[derive(PartialEq)]
+enum Everything {
+    Masked,
+    Hidden,
+}
+
+impl Reader for Everything {
+    fn is_unrestricted(&self) -> bool {
+        false
+    }
+
+    fn can_see(&self, _: &ZnodePath) -> bool {
+        *self != Self::Hidden
+    }
+
+    fn can_see_data(&self, _: &ZnodePath) -> bool {
+        false
+    }
+}
+
+/// Checks that each code has an example, and compares the sentences with the snapshot called `kind`.
+fn assert_sentences<F>(kind: &str, examples: Vec<F>)
+where
+    F: Fact<Code: IntoEnumIterator + Display>,
+{
+    for code in F::Code::iter() {
+        let has_example = examples.iter().any(|fact| fact.code() == code);
+        assert!(has_example, "{kind}: `{code}` has no example");
+    }
+
+    let mut listing = String::new();
+    for statement in examples.into_iter().map(Statement::from) {
+        assert_survives_encoding(&statement);
+        assert_redacted(&statement);
+        writeln!(listing, "{}: {statement}", statement.code()).unwrap();
+    }
+
+    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!(kind, listing);
+    });
+}
+
+fn assert_survives_encoding<F: Fact>(statement: &Statement<F>) {
+    let json = serde_json::to_string(statement).unwrap();
+    let from_json: Statement<F> = serde_json::from_str(&json).unwrap();
+    assert_eq!(from_json.fact(), statement.fact());
+
+    let bytes = postcard::to_stdvec(statement).unwrap();
+    let from_postcard: Statement<F> = postcard::from_bytes(&bytes).unwrap();
+    assert_eq!(&from_postcard, statement);
+}
+
+fn assert_redacted<F: Fact>(statement: &Statement<F>) {
+    let mut masked = statement.clone();
+    masked.redact(&Everything::Masked);
+
+    let expected = statement.to_string();
+    let expected = expected.replace(CLIENT_NAME, "(masked)");
+    assert_eq!(masked.to_string(), expected.replace(DATA, "(masked)"));
+
+    let mut hidden = statement.clone();
+    hidden.redact(&Everything::Hidden);
+
+    let json = serde_json::to_string(&hidden).unwrap();
+    for secret in [ROOT, CLIENT_NAME, DATA] {
+        assert!(!json.contains(secret), "{json}");
+    }
+}
