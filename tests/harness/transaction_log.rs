@@ -124,7 +124,7 @@ impl LogState {
                     .insert(path, (zxid, if ephemeral { session } else { 0 }));
             }
             _ if CREATE_PERSISTENT.contains(&kind) => {
-                drop(self.existing.insert(body.text()?, (zxid, 0)))
+                self.existing.insert(body.text()?, (zxid, 0));
             }
             _ if DELETE.contains(&kind) => {
                 let path = body.text()?;
