@@ -6,7 +6,7 @@ export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 
-.PHONY: demo check site dist soak bench sbom
+.PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
 .PHONY: test test-browser test-ecosystem test-servers test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
@@ -49,6 +49,21 @@ check:
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --workspace --test '*' -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown -- --deny warnings
+
+# Licences and sources of all crates, by .cargo/deny.toml.
+TOOLS := PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/linters/bin"
+check-dependencies:
+	.ci/install linters
+	$(TOOLS) cargo-deny --locked check licenses sources bans
+
+# Known vulnerabilities of all crates. The result changes without a commit, and needs access to GitHub.
+check-advisories:
+	.ci/install linters
+	$(TOOLS) cargo-deny --locked check advisories
+
+check-workflow:
+	.ci/install linters
+	$(TOOLS) actionlint
 
 # Builds only the site, into target/site.
 site:

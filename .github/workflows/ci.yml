@@ -4,9 +4,16 @@ on:
   push:
     branches: [main]
   pull_request:
+  # Advisories appear without a commit.
+  schedule:
+    - cron: "17 5 * * 1"
 
 permissions:
   contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   make:
@@ -20,12 +27,18 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-servers, test-ecosystem, test-campaigns, test-browser, test-packages]
+        target: [check, test, test-servers, test-campaigns, test-browser]
+        include:
+          - { target: check-dependencies, conda: true }
+          - { target: check-advisories, conda: true }
+          - { target: check-workflow, conda: true }
+          - { target: test-ecosystem, conda: true }
+          - { target: test-packages, conda: true }
     env:
       CARGO_INCREMENTAL: 0
       CARGO_PROFILE_DEV_DEBUG: "false"
     steps:
       - uses: actions/checkout@v4
-      - if: matrix.target == 'test-ecosystem' || matrix.target == 'test-packages'
+      - if: matrix.conda
         uses: mamba-org/setup-micromamba@v2
       - run: make ${{ matrix.target }}

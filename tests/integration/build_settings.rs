@@ -1,0 +1,49 @@
+//! Settings of the build. `make check-dependencies` checks the licences and sources of dependencies.
+
+use harness::requirements::package_file;
+
+fn read_file(path: &str) -> String {
+    std::fs::read_to_string(package_file("..").join(path))
+        .unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+#[test]
+fn no_crate_allows_unsafe_code() {
+    let workspace = read_file("Cargo.toml");
+    assert!(workspace.contains("unsafe_code = \"forbid\""));
+    let members = workspace
+        .lines()
+        .find_map(|line| line.strip_prefix("members = ["))
+        .unwrap();
+    let members: Vec<_> = members
+        .trim_end_matches(']')
+        .split(", ")
+        .map(|member| member.trim_matches('"'))
+        .collect();
+    assert!(members.len() >= 6, "{members:?}");
+
+    for member in members {
+        let manifest = read_file(&format!("{member}/Cargo.toml"));
+        let forbids = manifest.contains("unsafe_code = \"forbid\"");
+        assert!(
+            forbids || manifest.contains("[lints]\nworkspace = true"),
+            "{member}"
+        );
+    }
+}
+
+#[test]
+fn builds_use_lock_file() {
+    let makefile = read_file("Makefile");
+    let cargo = makefile
+        .lines()
+        .filter(|line| line.trim_start().starts_with("cargo ") && !line.contains("fmt"));
+    assert!(read_file(".cargo/config.toml").contains("bundle = \"run --locked "));
+
+    for line in cargo {
+        assert!(
+            line.contains("--locked") || line.contains("cargo bundle"),
+            "{line}"
+        );
+    }
+}
