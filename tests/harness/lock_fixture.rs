@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
-use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::remedy::Remedy;
 use zooscope_protocol::{Action, Lock, LockKind, Member, MemberState, Plan, SessionId};
@@ -358,9 +358,9 @@ impl LockFixture {
         let predicted = plan
             .effects
             .iter()
-            .filter(|clause| clause.code == "next_holder");
+            .filter(|clause| clause.code() == EffectCode::NextHolder);
         let predicted: BTreeSet<String> = predicted
-            .map(|clause| session_in(&clause.sentence))
+            .map(|clause| session_in(&clause.to_string()))
             .collect();
 
         let acquired = eventually(
@@ -479,7 +479,7 @@ impl LockFixture {
         let plan = self.force_release(path, 0).await;
         assert!(
             plan.effects[0]
-                .sentence
+                .to_string()
                 .contains(&self.session_of(&names[2]).await)
         );
 
@@ -620,11 +620,9 @@ pub fn release_action(holder: &Member) -> Action {
 
 /// Warnings first, then effects.
 pub fn clause_codes(plan: &Plan) -> Vec<&str> {
-    plan.warnings
-        .iter()
-        .chain(&plan.effects)
-        .map(|clause| clause.code.as_str())
-        .collect()
+    let warnings = plan.warnings.iter().map(|warning| warning.code().into());
+    let effects = plan.effects.iter().map(|effect| effect.code().into());
+    warnings.chain(effects).collect()
 }
 
 async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {

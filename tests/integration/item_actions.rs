@@ -5,7 +5,9 @@ use harness::zookeeper::{self};
 use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
-use zooscope_protocol::action::{GiveBack, QueueEnd, Requeue, Restore, ReturnPosition};
+use zooscope_protocol::action::{
+    EffectCode, GiveBack, QueueEnd, Requeue, Restore, ReturnPosition, WarningCode,
+};
 use zooscope_protocol::{Action, QueueKind, RefusalCode, Target};
 
 #[tokio::test]
@@ -109,7 +111,7 @@ async fn taken_item_is_returned_by_force() {
     assert!(
         plan.warnings
             .iter()
-            .any(|clause| clause.code == "worked_on_twice")
+            .any(|clause| clause.code() == WarningCode::WorkedOnTwice)
     );
     assert_eq!(
         kazoo.take("new").await,
@@ -253,7 +255,7 @@ async fn deleted_item_is_restored_once() {
     assert!(
         plan.effects
             .iter()
-            .any(|clause| clause.code == "can_be_restored")
+            .any(|clause| clause.code() == EffectCode::CanBeRestored)
     );
 
     let restore = Action::Restore(Restore {

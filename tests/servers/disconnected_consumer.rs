@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::zookeeper::{self, EPHEMERAL};
 use harness::{Console, Peer, TIMEOUT, eventually};
 use serde_json::{Value, json};
-use zooscope_protocol::action::{GiveBack, ReturnPosition};
+use zooscope_protocol::action::{GiveBack, GuardCode, ReturnPosition};
 use zooscope_protocol::{Action, Outcome, Target};
 
 #[tokio::test]
@@ -77,7 +77,11 @@ async fn item_of_disconnected_consumer_is_returned() {
     )
     .await;
 
-    assert!(plan.guards.iter().any(|clause| clause.code == "owner_gone"));
+    assert!(
+        plan.guards
+            .iter()
+            .any(|clause| clause.code() == GuardCode::OwnerGone)
+    );
     let executed = console.execute_plan(&plan, "gone").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
     assert_eq!(kazoo.take("producer").await, "only");

@@ -16,6 +16,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use zookeeper_client::{Acls, Client, EnsembleUpdate};
+use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::api::ClientSessionDetail;
 use zooscope_protocol::session::{SessionSource, SourceKind};
 use zooscope_protocol::{Action, ZnodePath};
@@ -134,8 +135,8 @@ async fn holder_warning(console: &Console) -> Option<String> {
         .await;
     plan.warnings
         .into_iter()
-        .find(|warning| warning.code == "holder_unchecked")
-        .map(|warning| warning.sentence)
+        .find(|warning| warning.code() == WarningCode::HolderUnchecked)
+        .map(|warning| warning.to_string())
 }
 
 #[tokio::test]

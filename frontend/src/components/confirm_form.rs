@@ -148,7 +148,7 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
     let expected = Memo::new(move |_| requirements.read().as_ref()?.1.clone());
     let confirmation_field = move |Confirmation { what, expected }: Confirmation| {
         view! {
-            <label class="wide" title=what>
+            <label class="wide" title=what.to_string()>
                 <span>"Type " <code class="expected">{expected}</code> " to confirm"</span>
                 <input
                     class="mono"

@@ -3,8 +3,9 @@
 use std::collections::HashSet;
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, Step};
-use zooscope_protocol::{Outcome, Plan, PlanMessage};
+use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, Step, Warning};
+use zooscope_protocol::fact::{Fact, Statement};
+use zooscope_protocol::{Outcome, Plan};
 
 use crate::components::{
     CopyButton, Icon, age, dialog_section, dynamic, icon, level_class, level_mark, local_and_utc,
@@ -96,20 +97,24 @@ pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
     view! { {dialog_section("Steps", steps)} {guards} }
 }
 
-pub(crate) fn sentences(messages: &[PlanMessage], class: &'static str) -> impl IntoView + use<> {
-    let row = |message: &PlanMessage| view! { <li data-code=message.code.clone()><span>{prose(&message.sentence)}</span></li> };
-    view! { <ul class=format!("sentences {class}")>{messages.iter().map(row).collect_view()}</ul> }
+pub(crate) fn sentences<F: Fact>(statements: &[Statement<F>], class: &'static str) -> AnyView {
+    let row = |statement: &Statement<F>| {
+        let code = json_name(&statement.code());
+        view! { <li data-code=code><span>{prose(&statement.to_string())}</span></li> }
+    };
+    view! { <ul class=format!("sentences {class}")>{statements.iter().map(row).collect_view()}</ul> }.into_any()
 }
 
-pub(crate) fn warning_list(warnings: &[PlanMessage]) -> impl IntoView + use<> {
-    let row = |message: &PlanMessage| {
-        let text = match text::split_first_sentence(&message.sentence) {
+pub(crate) fn warning_list(warnings: &[Statement<Warning>]) -> impl IntoView + use<> {
+    let row = |warning: &Statement<Warning>| {
+        let sentence = warning.to_string();
+        let text = match text::split_first_sentence(&sentence) {
             Some((lead, rest)) => {
                 view! { <strong class="strong">{prose(lead)}</strong> " " {prose(rest)} }.into_any()
             }
-            None => prose(&message.sentence).into_any(),
+            None => prose(&sentence).into_any(),
         };
-        view! { <li data-code=message.code.clone()>{level_mark(Level::Warn)} <span>{text}</span></li> }
+        view! { <li data-code=json_name(&warning.code())>{level_mark(Level::Warn)} <span>{text}</span></li> }
     };
 
     (!warnings.is_empty()).then(|| {

@@ -7,12 +7,15 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use zooscope_protocol::action::{Confirmation, ExcludedZnode, ExpectedZnode};
+use zooscope_protocol::action::{
+    Confirmation, Effect, ExcludedZnode, ExpectedZnode, Guard, GuardCode, Prompt, Warning,
+};
+use zooscope_protocol::fact::{Fact as _, Statement};
 use zooscope_protocol::{
-    AclEntry, Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
-    Zxid,
+    AclEntry, Action, Plan, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath, Zxid,
 };
 
+use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
@@ -75,18 +78,12 @@ pub fn plan_following(
     };
 
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
-    draft.effects.push(PlanMessage::new(
-        "when_free",
-        "This item keeps coming back. The action waits until no consumer has the item, for at most 15 seconds.",
-    ));
+    draft.effects.push(Effect::WhenFree);
     if !following.by_data {
         return Ok(draft.finish(cluster, action));
     }
 
-    draft.guards.push(PlanMessage::new(
-        Plan::SAME_DATA_GUARD,
-        "The item may have a new znode by then, in the same queue and with exactly the same data.",
-    ));
+    draft.guards.push(Guard::SameData);
     Ok(draft.finish_following(cluster, action))
 }
 
@@ -120,15 +117,15 @@ fn no_snapshot() -> Refusal {
 }
 
 /// A plan without its digest. The digest covers the serialized fields.
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 struct Draft {
     scope: ZnodePath,
     steps: Vec<Step>,
-    guards: Vec<PlanMessage>,
+    guards: Vec<Guard>,
     #[serde(skip)]
-    warnings: Vec<PlanMessage>,
+    warnings: Vec<Warning>,
     #[serde(skip)]
-    effects: Vec<PlanMessage>,
+    effects: Vec<Effect>,
     #[serde(skip)]
     confirm: Confirmation,
     identities: Vec<ExpectedZnode>,
@@ -151,15 +148,20 @@ struct ItemDigestInput<'a> {
     cluster: &'a str,
     action: &'a Action,
     scope: &'a ZnodePath,
-    guards: Vec<&'a str>,
+    guards: Vec<GuardCode>,
 }
 
 impl Draft {
     fn new(scope: ZnodePath, confirm: Confirmation) -> Self {
         Self {
             scope,
+            steps: Vec::new(),
+            guards: Vec::new(),
+            warnings: Vec::new(),
+            effects: Vec::new(),
             confirm,
-            ..Self::default()
+            identities: Vec::new(),
+            excluded: Vec::new(),
         }
     }
 
@@ -167,16 +169,12 @@ impl Draft {
     fn for_znode(path: &ZnodePath) -> Self {
         Self::new(
             path.clone(),
-            Confirmation::by_name("the name of the znode", path.name()),
+            Confirmation::by_name(Prompt::ZnodeName, path.name()),
         )
     }
 
     fn finish_following(self, cluster: &str, action: &Action) -> Plan {
-        let guards = self
-            .guards
-            .iter()
-            .map(|guard| guard.code.as_str())
-            .collect();
+        let guards = self.guards.iter().map(Guard::code).collect();
         let digest = digest(&ItemDigestInput {
             cluster,
             action,
@@ -186,7 +184,7 @@ impl Draft {
 
         // The name to type must stay the same while the item gets new znodes.
         let name = action.path().map_or("", ZnodePath::name);
-        let confirm = Confirmation::by_name(&self.confirm.what, name);
+        let confirm = Confirmation::by_name(Prompt::ItemName, name);
         Plan {
             digest,
             confirm,
@@ -211,15 +209,14 @@ impl Draft {
             excluded,
         } = self;
 
-        let action = action.clone();
         Plan {
             digest,
-            action,
+            action: action.clone(),
             scope,
             steps,
-            guards,
-            warnings,
-            effects,
+            guards: Statement::all(guards),
+            warnings: Statement::all(warnings),
+            effects: Statement::all(effects),
             confirm,
             identities,
             excluded,
@@ -304,22 +301,17 @@ fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
 }
 
 /// The guards of every plan for one znode.
-fn identity_guards(target: &Target) -> Vec<PlanMessage> {
-    let owner = match target.session {
-        Some(session) => format!("Its owner is session {session}."),
-        None => "It is persistent.".to_owned(),
-    };
-
+fn identity_guards(target: &Target) -> Vec<Guard> {
     vec![
-        PlanMessage::new(
-            "same_czxid",
-            format!("The znode was created in transaction {}.", target.czxid),
-        ),
-        PlanMessage::new("same_owner", owner),
-        PlanMessage::new(
-            "same_version",
-            format!("Its data version is {}.", target.version),
-        ),
+        Guard::SameCzxid {
+            czxid: target.czxid,
+        },
+        Guard::SameOwner {
+            session: target.session,
+        },
+        Guard::SameVersion {
+            version: target.version,
+        },
     ]
 }
 
@@ -327,7 +319,7 @@ fn identity_guards(target: &Target) -> Vec<PlanMessage> {
 fn watchers_effect(
     state: &ClusterState,
     is_changed: impl Fn(&ZnodePath) -> bool,
-) -> Option<PlanMessage> {
+) -> Option<Effect> {
     let reported = state
         .session_report
         .watches
@@ -337,12 +329,9 @@ fn watchers_effect(
         .filter(|(path, _)| is_changed(path))
         .flat_map(|(_, sessions)| sessions)
         .collect();
-    let sentence = match watchers.len() {
-        0 => return None,
-        1 => "At least one client watches this and is notified.".to_owned(),
-        count => format!("At least {count} clients watch this and are notified."),
-    };
-    Some(PlanMessage::new("watchers", sentence))
+
+    let count = saturating_u32(watchers.len());
+    (count > 0).then_some(Effect::Watchers { count })
 }
 
 fn not_allowed(detail: impl Into<String>) -> Refusal {
@@ -353,16 +342,7 @@ fn bad_request(detail: impl Into<String>) -> Refusal {
     Refusal::new(RefusalCode::BadRequest, detail)
 }
 
-fn age_resets() -> PlanMessage {
-    PlanMessage::new(
-        "age_resets",
-        "The new znode has a new number and creation time, so the item's age starts again.",
-    )
-}
-
-fn same_content(size: u32) -> PlanMessage {
-    PlanMessage::new(
-        "same_content",
-        format!("Its {size} bytes of data and its ACL stay as they are."),
-    )
+/// In bytes.
+fn data_size(znode: &Znode) -> u32 {
+    u32::try_from(znode.stat().data_length).unwrap_or(0)
 }

@@ -29,7 +29,7 @@ mod zookeeper;
 pub(crate) use detected::{
     DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedClaim, TakenItems,
 };
-pub(crate) use release::{IdentityPin, ReleaseRule};
+pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use zookeeper::kind_by_name;
 
 /// The recipes in the order in which they are tried. Recipes that check subdirectories or siblings come before those that only check the

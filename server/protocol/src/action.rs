@@ -12,7 +12,13 @@ use crate::{AclEntry, RevisionId, SessionId, ZnodePath, Zxid};
 pub use items::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
 };
-pub use plan::{Confirmation, ExcludedZnode, ExpectedZnode, Plan, PlanMessage, Step};
+pub use plan::{
+    AclGrant, Blockage, ComparedVersion, Confirmation, ConsumerLibrary, CurableFinding,
+    DirectoryKind, Effect, EffectCode, EphemeralOwner, ExcludedZnode, ExpectedZnode, Guard,
+    GuardCode, IrreversibleChange, JobUnit, MissingWatches, NamedLock, Plan, Prompt, PromptCode,
+    Protection, RecipeDirectory, SavedContent, Step, SubtreeChange, TailPosition, TouchedZnode,
+    Warning, WarningCode,
+};
 pub use refusal::{Refusal, RefusalCode};
 pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
@@ -215,16 +221,5 @@ mod tests {
         ] {
             assert!(serde_json::from_str::<Action>(wrong).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn empty_expectation_is_never_confirmed() {
-        let confirm = |expected: &str| Confirmation {
-            what: String::new(),
-            expected: expected.to_owned(),
-        };
-        assert!(!confirm("").accepts(""));
-        assert!(confirm("ebb00147").accepts(" EBB00147 "));
-        assert!(!confirm("ebb00147").accepts("ebb00148"));
     }
 }

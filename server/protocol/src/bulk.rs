@@ -3,10 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::action::{
-    Confirmation, DeadLetter, Due, ExcludedZnode, GiveBack, Requeue, ReturnPosition, SetAcl,
+    Confirmation, DeadLetter, Due, Effect, ExcludedZnode, GiveBack, Requeue, ReturnPosition,
+    SetAcl, Warning,
 };
 use crate::api::PlanWithRequirements;
-use crate::{AclEntry, Action, PlanMessage, RefusalCode, Target, Timestamp, ZnodePath};
+use crate::fact::Statement;
+use crate::{AclEntry, Action, RefusalCode, Target, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/bulk`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,9 +132,9 @@ pub struct BulkPlan {
     pub refused: Vec<ExcludedZnode>,
     /// The number of items that are left out.
     pub refused_count: u32,
-    pub warnings: Vec<PlanMessage>,
+    pub warnings: Vec<Statement<Warning>>,
     /// The expected consequences.
-    pub effects: Vec<PlanMessage>,
+    pub effects: Vec<Statement<Effect>>,
     /// The text that the operator types to confirm.
     pub confirm: Confirmation,
 }

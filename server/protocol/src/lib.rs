@@ -34,7 +34,7 @@ pub mod view;
 pub mod wording;
 pub mod znode;
 
-pub use action::{Action, Outcome, Plan, PlanMessage, Refusal, RefusalCode, Step, Target};
+pub use action::{Action, Outcome, Plan, Refusal, RefusalCode, Step, Target};
 pub use auth::{AuthMode, Role};
 pub use cluster::{
     ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause, Rollback,

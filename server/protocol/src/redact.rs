@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::action::{CreateMode, ReturnPosition};
 use crate::{LockKind, LockMode, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid};
 
 /// The znodes that a user, or a receiver of alerts, may see.
@@ -57,4 +58,5 @@ pub(crate) use nothing_to_redact;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
 nothing_to_redact!(SessionId, Timestamp, Zxid);
+nothing_to_redact!(CreateMode, ReturnPosition);
 nothing_to_redact!(LockKind, LockMode, QueueKind, Severity);

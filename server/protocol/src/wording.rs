@@ -3,9 +3,12 @@
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
 
+mod effect;
+mod guard;
 #[cfg(all(test, feature = "facts"))]
 mod tests;
 pub(crate) mod values;
+mod warning;
 
 /// Replaces a sentence whose fact is unknown, for a reader who may not see everything.
 pub(crate) const OMITTED: &str =

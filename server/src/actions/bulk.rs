@@ -10,11 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::{
     BulkOutcome, BulkPlan, BulkPlanBody, BulkProgress, BulkRequest, BulkResult, BulkState,
 };
-use zooscope_protocol::{Action, PlanMessage, Refusal, RefusalCode, Role, Timestamp, ZnodePath};
+use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::{Action, Refusal, RefusalCode, Role, Timestamp, ZnodePath};
 
 use super::{ActionContext, check_confirmation, check_live, validate};
 use crate::auth::policy::Requirements;
@@ -100,11 +102,11 @@ impl ActionContext {
         let mut plan = job.plan.clone();
         let requirements = job.requirements.clone();
         if requirements.approvals > 0 {
-            plan.warnings
-                .push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
+            plan.warnings.push(Warning::NeedsApproval.into());
         }
 
         self.actions.bulk_jobs.add(job);
+        plan.redact(&**visible.visibility());
         plan.refused
             .iter_mut()
             .for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
@@ -456,7 +458,7 @@ fn explain_approval(refusal: Refusal) -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::action::Confirmation;
+    use zooscope_protocol::action::{Confirmation, Prompt};
     use zooscope_protocol::bulk::BulkAction;
 
     use super::*;
@@ -475,10 +477,7 @@ mod tests {
                 refused_count: 0,
                 warnings: Vec::new(),
                 effects: Vec::new(),
-                confirm: Confirmation {
-                    what: String::new(),
-                    expected: "3".into(),
-                },
+                confirm: Confirmation::by_count(Prompt::ItemCount, 3),
             },
             batching: Batching::Items,
             items: Vec::new(),

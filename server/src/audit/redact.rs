@@ -2,9 +2,11 @@
 
 use zooscope_protocol::action::{Batch, Create, ExpectedZnode, Put, SetData};
 use zooscope_protocol::api::AuditSnapshot;
+use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{AclEntry, Action, Bytes, Plan, Step, ZnodePath};
 
 use super::store::ZnodeSnapshot;
+use crate::auth::Visibility;
 use crate::auth::permission::plan_paths;
 use crate::config::Audit;
 
@@ -126,11 +128,10 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         }
     }
 
-    guards
-        .iter_mut()
-        .chain(warnings)
-        .chain(effects)
-        .for_each(|message| mask(&mut message.sentence));
+    let reader = Visibility::masking(config.masks.clone());
+    guards.redact(&reader);
+    warnings.redact(&reader);
+    effects.redact(&reader);
     excluded
         .iter_mut()
         .for_each(|znode| mask(&mut znode.detail));

@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use zooscope_protocol::action::{Warning, WarningCode};
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{Plan, PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::Principal;
 use super::freeze::FreezeSwitch;
@@ -238,11 +240,11 @@ impl Authorizer {
         permissions: &BTreeSet<Permission>,
         mut paths: impl Iterator<Item = &'a ZnodePath>,
         cluster: &str,
-        warnings: &[PlanMessage],
+        warnings: &[Statement<Warning>],
     ) -> Result<(), Refusal> {
         let Some(warning) = warnings
             .iter()
-            .find(|warning| warning.code == Plan::PROTECTION_WARNING)
+            .find(|warning| warning.code() == WarningCode::Protection)
         else {
             return Ok(());
         };
@@ -260,10 +262,8 @@ impl Authorizer {
             return Ok(());
         };
 
-        let detail = format!(
-            "{} A `[[policy]]` for `{path}` can allow `{name}` by its name",
-            warning.sentence
-        );
+        let detail =
+            format!("{warning} A `[[policy]]` for `{path}` can allow `{name}` by its name");
         Err(Refusal::new(RefusalCode::NotAllowed, detail))
     }
 

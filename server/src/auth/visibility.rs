@@ -14,7 +14,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{Declaration, RecipeTrial};
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::remedy::{HolderRemedies, Remedy};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
@@ -453,41 +453,9 @@ impl VisibleRevision {
 
     /// Removes hidden paths and masked client names from a plan. Its steps and digest stay the same.
     pub fn redact_plan(&self, plan: &mut Plan) {
-        let Some(visibility) = self.restriction() else {
-            return;
-        };
-
-        plan.excluded
-            .retain(|excluded| visibility.can_see(&excluded.path));
-        let locks = plan
-            .identities
-            .iter()
-            .filter_map(|znode| views::lock_around(&self.revision, &znode.path));
-        let locks: BTreeSet<ZnodePath> = locks.chain([plan.scope.clone()]).collect();
-        let mut names: BTreeSet<String> = locks
-            .iter()
-            .flat_map(|lock| views::hidden_names(&self.revision, lock))
-            .collect();
-
-        for znode in &mut plan.identities {
-            if !visibility.can_see_data(&znode.path) {
-                names.extend(znode.identity.take());
-            }
-        }
-
+        plan.redact(&*self.visibility);
         for excluded in &mut plan.excluded {
             self.redact_text(Some(excluded.path.clone()), &mut excluded.detail);
-        }
-
-        for message in plan
-            .guards
-            .iter_mut()
-            .chain(&mut plan.warnings)
-            .chain(&mut plan.effects)
-        {
-            if mentions(&message.sentence, &names) {
-                message.sentence = format!("{}: {OMITTED}", message.code);
-            }
         }
     }
 

@@ -8,6 +8,7 @@ use serde_json::json;
 use zooscope::secret::random_id;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{ApprovalRequired, ExecuteRequest, LockBody, Page, PlanBody};
+use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, SessionId, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json};
@@ -214,19 +215,17 @@ fn describe(plan: &Plan, cluster: &str) -> String {
         }
     }
 
-    for (label, messages) in [
-        ("Effect", &plan.effects),
-        ("Risk", &plan.warnings),
-        ("Check", &plan.guards),
-    ] {
-        text.extend(
-            messages
-                .iter()
-                .map(|message| format!("  {label:7}  {}\n", one_line(&message.sentence))),
-        );
-    }
+    text += &labelled("Effect", &plan.effects);
+    text += &labelled("Risk", &plan.warnings);
+    text += &labelled("Check", &plan.guards);
 
     text
+}
+
+fn labelled<F: Fact>(label: &str, statements: &[Statement<F>]) -> String {
+    let line =
+        |statement: &Statement<F>| format!("  {label:7}  {}\n", one_line(&statement.to_string()));
+    statements.iter().map(line).collect()
 }
 
 /// The value of a flag. If it is missing, asks in the terminal.

@@ -1,24 +1,26 @@
 //! The plan in the review dialog: a summary, and the technical details.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::action::{self, EffectCode, ExpectedZnode};
 use zooscope_protocol::api::PlanBody;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
+use zooscope_protocol::{Action, Lock, Member, Plan};
 
 use crate::components::{
     CopyButton, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon, identity_table,
     latest, level_mark, prose, sentences, steps_and_checks, warning_list, znode_table,
 };
-use crate::format::{Level, escape_invisible, member_name};
+use crate::format::{Level, escape_invisible, json_name, member_name};
 use crate::state::{Review, Stage, ViewHandle};
 use crate::text;
 
 /// Effects for experts. They are shown with the technical details.
-const DETAILS: [&str; 2] = ["old_release", "session_lives"];
-
-fn is_detail(effect: &PlanMessage) -> bool {
-    DETAILS.contains(&effect.code.as_str())
+fn is_detail(effect: &Statement<action::Effect>) -> bool {
+    matches!(
+        effect.code(),
+        EffectCode::OldRelease | EffectCode::SessionLives
+    )
 }
 
 #[derive(Clone, Default, PartialEq)]
@@ -60,8 +62,8 @@ pub(crate) fn summary(
         .iter()
         .filter(|effect| !is_detail(effect))
         .map(|effect| {
-            let is_next =
-                effect.code == "next_holder" && matches!(review.action, Action::Release(_));
+            let is_next = effect.code() == EffectCode::NextHolder
+                && matches!(review.action, Action::Release(_));
             next += usize::from(is_next);
             if is_next {
                 next_holder(next - 1, effect.clone(), members)
@@ -148,7 +150,7 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
 }
 
 /// Shows the plan's sentence until the live view has loaded.
-fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> AnyView {
+fn next_holder(index: usize, effect: Statement<action::Effect>, members: Memo<Members>) -> AnyView {
     let member = Memo::new(move |_| members.read().waiters.get(index).cloned());
     let row = move || match member.get() {
         Some(member) => view! {
@@ -157,7 +159,9 @@ fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> Any
             <span class="plan-time soft">"waiting for " {age(member.created)}</span>
         }
         .into_any(),
-        None => view! { <span class="plan-sentence">{prose(&effect.sentence)}</span> }.into_any(),
+        None => {
+            view! { <span class="plan-sentence">{prose(&effect.to_string())}</span> }.into_any()
+        }
     };
 
     view! {
@@ -181,11 +185,11 @@ fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
     .into_any()
 }
 
-fn sentence(effect: &PlanMessage) -> AnyView {
+fn sentence(effect: &Statement<action::Effect>) -> AnyView {
     view! {
-        <li data-code=effect.code.clone()>
+        <li data-code=json_name(&effect.code())>
             <span class="marker more" aria-hidden="true"></span>
-            <span class="plan-sentence">{prose(&effect.sentence)}</span>
+            <span class="plan-sentence">{prose(&effect.to_string())}</span>
         </li>
     }
     .into_any()
@@ -267,7 +271,7 @@ pub(crate) fn details(
     let rest = move || {
         let plan = plan.read();
         let plan = &plan.as_ref()?.plan;
-        let effects: Vec<PlanMessage> = plan
+        let effects: Vec<Statement<action::Effect>> = plan
             .effects
             .iter()
             .filter(|effect| is_detail(effect))

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::action::{Batch, Confirmation, QueueEnd};
-use zooscope_protocol::{Action, Plan, PlanMessage, Refusal, Step, ZnodePath};
+use zooscope_protocol::action::{
+    Batch, ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd,
+};
+use zooscope_protocol::fact::Fact as _;
+use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
 use super::items::TakenPolicy;
 use super::{Draft, bad_request, draft, set_acl, subtree};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
@@ -46,20 +50,18 @@ fn combine(
     let first = actions
         .first()
         .ok_or_else(|| bad_request("`actions` must not be empty"))?;
-    let confirm = Confirmation {
-        what: "the number of items".to_owned(),
-        expected: actions.len().to_string(),
-    };
+    let confirm = Confirmation::by_count(Prompt::ItemCount, actions.len());
 
     // ZooKeeper has no transactions for ACLs.
     let is_transaction = !matches!(first, Action::SetAcl(_));
-    let guard = match is_transaction {
-        true => "Each znode has the listed czxid, owner and data version.",
-        false => "Each znode has the listed czxid and ACL version.",
+    let compared = if is_transaction {
+        ComparedVersion::Data
+    } else {
+        ComparedVersion::Acl
     };
 
     let mut draft = Draft::new(ZnodePath::root(), confirm);
-    draft.guards.push(PlanMessage::new("each_as_seen", guard));
+    draft.guards.push(Guard::EachAsSeen { compared });
     let mut known = BTreeSet::new();
     for action in actions {
         if action.name() != first.name() {
@@ -95,7 +97,7 @@ fn combine(
             if !draft
                 .warnings
                 .iter()
-                .any(|known| known.code == warning.code)
+                .any(|known| known.code() == warning.code())
             {
                 draft.warnings.push(warning);
             }
@@ -103,13 +105,8 @@ fn combine(
     }
 
     if is_transaction {
-        draft.effects.push(PlanMessage::new(
-            "all_or_none",
-            format!(
-                "The {} actions are executed in one transaction: all of them or none.",
-                actions.len()
-            ),
-        ));
+        let count = saturating_u32(actions.len());
+        draft.effects.push(Effect::AllOrNone { count });
     }
 
     Ok(draft)

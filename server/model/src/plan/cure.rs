@@ -5,28 +5,29 @@
 //! - A reader of kazoo before 2.9 that waits for a later writer continues when the writer's znode is deleted. The writer stays blocked until it
 //!   wakes.
 
-use zooscope_protocol::{PlanMessage, Refusal, Target, ZnodePath};
+use zooscope_protocol::action::{
+    Blockage, CurableFinding, Effect, Guard, IrreversibleChange, Warning,
+};
+use zooscope_protocol::fact::{Client, FactPath};
+use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::holder::LockMember;
 use super::{Draft, current_znode, not_allowed, target};
-use crate::holders::describe_member;
 use crate::state::ClusterState;
 
 struct LockCure {
     /// The znode to delete.
     path: ZnodePath,
-    /// The code of the finding that it resolves.
-    finding: &'static str,
-    reason: String,
-    effects: [(&'static str, String); 2],
+    blockage: Blockage,
+    effects: [Effect; 2],
 }
 
 /// The znodes that block the lock at a path, and why the deletion of each cures it.
-pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, String)> {
+pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Blockage)> {
     let with_target = |cure: LockCure| {
         Some((
             target(cure.path.clone(), state.tree.get(&cure.path)?),
-            cure.reason,
+            cure.blockage,
         ))
     };
 
@@ -59,30 +60,31 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
 
     let mut draft = contender.draft();
     draft.steps = contender.delete_steps(state)?;
-    let still_found = format!("The finding `{}` still exists.", cure.finding);
-    draft
-        .guards
-        .push(PlanMessage::new("still_found", still_found));
-    draft.warnings = vec![
-        PlanMessage::new("cure", cure.reason),
-        PlanMessage::new("no_undo", "This cannot be undone."),
-    ];
 
-    draft.effects = cure
-        .effects
-        .map(|(code, sentence)| PlanMessage::new(code, sentence))
-        .into();
+    let finding = match cure.blockage {
+        Blockage::WedgedSemaphore { .. } => CurableFinding::WedgedSemaphore,
+        Blockage::WatchesLater { .. } => CurableFinding::WatchesLater,
+    };
+    draft.guards.push(Guard::StillFound { finding });
+
+    draft.warnings = vec![
+        Warning::Cure {
+            blockage: cure.blockage,
+        },
+        Warning::NoUndo {
+            change: IrreversibleChange::Cure,
+        },
+    ];
+    draft.effects = cure.effects.into();
     Ok(draft)
 }
 
 /// Warns that a cure is available, because the apparent holders may not hold the lock.
-pub(super) fn cure_first(state: &ClusterState, lock: &ZnodePath) -> Option<PlanMessage> {
+pub(super) fn cure_first(state: &ClusterState, lock: &ZnodePath) -> Option<Warning> {
     let cure = find_cures(state, lock).into_iter().next()?;
-    let sentence = format!(
-        "This lock is blocked for a known reason, so its supposed holder may not hold it. Cure it first, with {}.",
-        cure.path.name()
-    );
-    Some(PlanMessage::new("cure_first", sentence))
+    Some(Warning::CureFirst {
+        znode: cure.path.into(),
+    })
 }
 
 fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
@@ -91,39 +93,31 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
         .filter(|(semaphore, _)| *semaphore == path);
     let leases = wedged.map(|(_, stalled)| LockCure {
         path: stalled.lease.clone(),
-        finding: "wedged_semaphore",
-        reason: format!(
-            "{} is pending, and there are more leases than the semaphore allows. No client can acquire until one of them is deleted. \
-             Delete this one first; you may have to delete another one afterwards.",
-            stalled.lease.name()
-        ),
-        effects: [
-            ("counts_again", "The client of another pending lease acquires it if the semaphore has a free slot.".to_owned()),
-            ("queues_again", "The client of this lease notices the deletion, and tries again at the tail.".to_owned()),
-        ],
+        blockage: Blockage::WedgedSemaphore {
+            lease: FactPath::from(&stalled.lease),
+        },
+        effects: [Effect::CountsAgain, Effect::QueuesAgain { writer: None }],
     });
 
     let watched = state
         .watched_locks()
         .filter(|lock| lock.directory.path == path);
-    let writers = watched.flat_map(|lock| state.stuck_readers(&lock)).map(|(reader, writer)| LockCure {
-        reason: format!(
-            "{} watches {}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader looks like \
-             the holder, but no client holds the lock.",
-            reader.name, writer.name
-        ),
-        finding: "watches_later",
+    let stuck = watched.flat_map(|lock| state.stuck_readers(&lock));
+    let writers = stuck.map(|(reader, writer)| LockCure {
+        blockage: Blockage::WatchesLater {
+            reader: FactPath::from(&reader.path),
+            writer: FactPath::from(&writer.path),
+        },
         effects: [
-            ("reader_goes_on", format!("{} gets the lock.", describe_member(&reader))),
-            (
-                "queues_again",
-                format!(
-                    "{} is not notified: it stays blocked until it wakes, and then queues again at the tail.",
-                    describe_member(&writer)
-                ),
-            ),
+            Effect::ReaderGoesOn {
+                reader: Client::of(&reader),
+            },
+            Effect::QueuesAgain {
+                writer: Some(Client::of(&writer)),
+            },
         ],
         path: writer.path,
     });
+
     leases.chain(writers).collect()
 }

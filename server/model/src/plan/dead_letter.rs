@@ -1,14 +1,15 @@
 //! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs` documents the layout.
 
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::action::{DeadLetter, Effect, TailPosition, Warning};
+use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::{
-    DeadLetterOrigin, PlanMessage, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
+    DeadLetterOrigin, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
 };
 
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::protection::check_reserved;
-use super::{Draft, expected_znode, not_allowed, same_content};
+use super::{Draft, expected_znode, not_allowed};
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -67,15 +68,11 @@ pub(super) fn dead_letter(
     });
 
     draft.effects = vec![
-        PlanMessage::new(
-            "set_aside",
-            format!("The item moves to `{letter}`, where no consumer of the queue takes it."),
-        ),
-        same_content(item.item.size),
-        PlanMessage::new(
-            "origin_kept",
-            "Its path, your reason, your name and the time are stored beside it, and it can be returned from there.",
-        ),
+        Effect::SetAside {
+            letter: letter.into(),
+        },
+        item.same_content(),
+        Effect::OriginKept,
     ];
     Ok(draft)
 }
@@ -154,19 +151,13 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         },
     ]);
 
-    let sentence = format!(
-        "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
-        origin.reason
-    );
-    draft
-        .warnings
-        .push(PlanMessage::new("handled_again", sentence));
+    let reason = Excerpt::new(&origin_path, &origin.reason);
+    draft.warnings.push(Warning::HandledAgain { reason });
 
-    let sentence = format!("The item goes to the tail of `{directory}`, with a new number.");
-    draft.effects = vec![
-        PlanMessage::new("goes_to_tail", sentence),
-        same_content(item.item.size),
-    ];
+    let position = TailPosition::Replayed {
+        directory: directory.into(),
+    };
+    draft.effects = vec![Effect::GoesToTail { position }, item.same_content()];
     draft
         .identities
         .push(expected_znode(&origin_path, origin_znode));

@@ -1,6 +1,7 @@
 //! Deleting an item, a dead letter, or any other znode without children.
 
-use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, Target};
+use zooscope_protocol::action::{Effect, SavedContent};
+use zooscope_protocol::{Refusal, RefusalCode, Step, Target};
 
 use super::dead_letter::origin_znode;
 use super::items::{QueuedItem, TakenPolicy};
@@ -44,11 +45,10 @@ pub(super) fn delete(
         version: target.version,
     });
     draft.effects = vec![
-        PlanMessage::new("is_gone", "The item is deleted, and no consumer takes it."),
-        PlanMessage::new(
-            "can_be_restored",
-            "Its data and its ACL are stored with the audit log first, and can be restored from there.",
-        ),
+        Effect::IsGone,
+        Effect::CanBeRestored {
+            saved: SavedContent::Item,
+        },
     ];
     Ok(draft)
 }

@@ -1,15 +1,17 @@
 //! Releasing everything that one session holds, in one transaction. The session itself stays open.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use zooscope_protocol::action::{Confirmation, ExcludedZnode, SessionTarget};
-use zooscope_protocol::{
-    Member, MemberState, PlanMessage, Refusal, RefusalCode, SessionId, Step, ZnodePath,
+use zooscope_protocol::action::{
+    Confirmation, Effect, ExcludedZnode, Guard, NamedLock, Prompt, SessionTarget, Warning,
 };
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{MemberState, Refusal, RefusalCode, SessionId, Step, ZnodePath};
 
 use super::Draft;
 use super::holder::LockMember;
-use super::release::{effects, warnings};
+use super::release::{lock_effects, warnings};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 #[derive(Default)]
@@ -101,6 +103,43 @@ impl SessionHoldings<'_> {
     }
 
     fn draft(self, state: &ClusterState, session: SessionId) -> Draft {
+        let holders = || self.releasable.iter().map(|(_, holder)| holder);
+        let first_lock = holders().map(|holder| &holder.lock_path).min();
+        let scope = first_lock.cloned().unwrap_or_default();
+        let confirm = Confirmation::by_name(Prompt::SessionDigits, &session.last8());
+
+        Draft {
+            identities: holders().map(LockMember::expected_znode).collect(),
+            steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),
+            guards: vec![
+                Guard::SameZnodes { session },
+                Guard::AllStillHolders,
+                Guard::AllOrNone,
+            ],
+            warnings: self.warnings(state),
+            effects: self.effects(state),
+            excluded: self.excluded,
+            ..Draft::new(scope, confirm)
+        }
+    }
+
+    fn warnings(&self, state: &ClusterState) -> Vec<Warning> {
+        let mut known = HashSet::new();
+        let mut all: Vec<Warning> = self
+            .releasable
+            .iter()
+            .flat_map(|(_, holder)| warnings(state, holder))
+            .filter(|warning| known.insert(warning.clone()))
+            .collect();
+
+        if !self.excluded.is_empty() {
+            let count = saturating_u32(self.excluded.len());
+            all.push(Warning::LeftAlone { count });
+        }
+        all
+    }
+
+    fn effects(&self, state: &ClusterState) -> Vec<Effect> {
         const MAX_DESCRIBED: usize = 50;
 
         let mut by_lock: BTreeMap<&ZnodePath, Vec<&LockMember<'_>>> = BTreeMap::new();
@@ -108,84 +147,21 @@ impl SessionHoldings<'_> {
             by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
 
-        let scope = by_lock
-            .keys()
-            .next()
-            .map(|path| (*path).clone())
-            .unwrap_or_default();
-        let mut all_effects = Vec::new();
-
+        let mut effects = Vec::new();
         for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
-            let released: Vec<Member> =
-                holders.iter().map(|holder| holder.member.clone()).collect();
-            for PlanMessage { code, sentence } in effects(state, path, holders[0].lock, &released) {
-                if code != "session_lives" {
-                    all_effects.push(PlanMessage {
-                        code,
-                        sentence: format!("At `{path}`: {sentence}"),
-                    });
-                }
-            }
+            let at = NamedLock {
+                path: FactPath::from(*path),
+            };
+            effects.extend(lock_effects(state, holders, Some(at)));
         }
 
         if by_lock.len() > MAX_DESCRIBED {
-            let others = by_lock.len() - MAX_DESCRIBED;
-            let sentence = format!("At {others} more locks, the next waiter gets the lock.");
-            all_effects.push(PlanMessage::new("more_locks", sentence));
+            let count = saturating_u32(by_lock.len() - MAX_DESCRIBED);
+            effects.push(Effect::MoreLocks { count });
         }
 
-        all_effects.push(PlanMessage::new(
-            "session_lives",
-            "The session stays open, with its other znodes and waits.",
-        ));
-
-        let mut known = BTreeSet::new();
-        let warnings = self
-            .releasable
-            .iter()
-            .flat_map(|(_, holder)| warnings(state, holder));
-        let mut warnings: Vec<PlanMessage> = warnings
-            .filter(|warning| known.insert(warning.sentence.clone()))
-            .collect();
-
-        if !self.excluded.is_empty() {
-            let sentence = format!(
-                "{} of its locks are not released. The reasons are listed.",
-                self.excluded.len()
-            );
-            warnings.push(PlanMessage::new("left_alone", sentence));
-        }
-
-        let identities = self
-            .releasable
-            .iter()
-            .map(|(_, holder)| holder.expected_znode());
-        let confirm = Confirmation {
-            what: "the last 8 digits of the session".to_owned(),
-            expected: session.last8(),
-        };
-
-        Draft {
-            identities: identities.collect(),
-            steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),
-            guards: vec![
-                PlanMessage::new(
-                    "same_znodes",
-                    format!(
-                        "Each znode has the listed czxid and version, and its owner is session {session}."
-                    ),
-                ),
-                PlanMessage::new("still_holder", "Each znode is still a holder."),
-                PlanMessage::new(
-                    "all_or_none",
-                    "All are released in one transaction. If one of them has changed, none is released.",
-                ),
-            ],
-            warnings,
-            effects: all_effects,
-            excluded: self.excluded,
-            ..Draft::new(scope, confirm)
-        }
+        effects.push(Effect::SessionLives { evicted: true });
+        effects
     }
 }
 

@@ -4,12 +4,16 @@
 //! has no connection, or by force. Another consumer may create a claim with the same name, so the claim's own data is written back to it
 //! first to detect a change. No client watches that data.
 
-use zooscope_protocol::action::{Confirmation, GiveBack, ReturnPosition};
-use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, SessionId, Step};
+use zooscope_protocol::action::{
+    Confirmation, ConsumerLibrary, Effect, GiveBack, Guard, IrreversibleChange, Prompt,
+    ReturnPosition, TailPosition, TouchedZnode, Warning,
+};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{Refusal, RefusalCode, SessionId, Step};
 
 use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
-use super::{Draft, age_resets, expected_znode, identity_guards, not_allowed, same_content};
+use super::{Draft, expected_znode, identity_guards, not_allowed};
 use crate::state::ClusterState;
 
 pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {
@@ -48,54 +52,38 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
                 path: target.path.clone(),
                 version: target.version,
             },
-            PlanMessage::new(
-                "given_back",
-                "The item becomes available at its current position.",
-            ),
+            Effect::GivenBack,
         ),
         ReturnPosition::Tail => (
             Step::Move {
                 from: target.path.clone(),
                 prefix: tail_prefix(&item, None, None, state.at)?,
             },
-            PlanMessage::new(
-                "goes_to_tail",
-                "The item becomes available at the tail, with a new number.",
-            ),
+            Effect::GoesToTail {
+                position: TailPosition::GivenBack,
+            },
         ),
     };
 
     let mut guards = identity_guards(target);
-    let owner = session.map_or_else(
-        || "nobody".to_owned(),
-        |session| format!("session {session}"),
-    );
-    guards.push(PlanMessage::new(
-        "same_mark",
-        format!(
-            "Its claim `{claim}` was created by {owner} in transaction {}.",
-            claim_znode.stat().czxid
-        ),
-    ));
 
-    guards.push(PlanMessage::new(
-        "touched",
-        "The claim's own data is written back to it first, and the returned stat is compared with the plan.",
-    ));
+    guards.push(Guard::SameMark {
+        claim: FactPath::from(&claim),
+        session,
+        czxid: claim_znode.stat().czxid,
+    });
+
+    guards.push(Guard::Touched {
+        znode: TouchedZnode::Claim,
+    });
 
     if !action.force {
-        guards.push(PlanMessage::new(
-            "owner_gone",
-            "The session that has taken it has no connection to any server.",
-        ));
+        guards.push(Guard::OwnerGone);
     }
 
     let confirm = match session {
-        Some(session) => Confirmation {
-            what: "the last 8 digits of the session that has taken it".to_owned(),
-            expected: session.last8(),
-        },
-        None => Confirmation::by_name("the item's name", &item.item.name),
+        Some(session) => Confirmation::by_name(Prompt::ConsumerDigits, &session.last8()),
+        None => Confirmation::by_name(Prompt::ItemName, &item.item.name),
     };
 
     Ok(Draft {
@@ -112,7 +100,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ],
         guards,
         warnings: warnings(&item, action, is_disconnected),
-        effects: vec![effect, same_content(item.item.size)],
+        effects: vec![effect, item.same_content()],
         identities: vec![
             expected_znode(&target.path, item.znode),
             expected_znode(&claim, claim_znode),
@@ -140,38 +128,25 @@ fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
     Refusal::new(RefusalCode::OwnerAlive, detail)
 }
 
-fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> Vec<PlanMessage> {
-    let is_kazoo = item.queue.recipe.names.contains(&"kazoo.LockingQueue");
-    let processed_twice = if is_disconnected {
-        "The consumer has lost its connection but may still run. If it continues with the item, the item is processed twice."
+fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec<Warning> {
+    let library = if item.queue.recipe.names.contains(&"kazoo.LockingQueue") {
+        ConsumerLibrary::Kazoo
     } else {
-        "The consumer is not notified and continues with the item while another one takes it, so the item is processed twice."
+        ConsumerLibrary::Curator
     };
 
-    let old_consumer = match (is_kazoo, action.to) {
-        (true, ReturnPosition::Same) => {
-            "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once another one \
-             has taken the item, and its `get()` returns the same item again and again until it releases it."
-        }
-        (true, ReturnPosition::Tail) => {
-            "In the old kazoo consumer, `consume()` raises NoNodeError, and its `get()` returns the old item again and again until it \
-             releases it."
-        }
-        (false, _) => {
-            "The old Curator consumer notices nothing. Both consumers finish without an error, and a running consumer looks for items again only when the \
-             queue's children change."
-        }
-    };
     let mut warnings = vec![
-        PlanMessage::new("worked_on_twice", processed_twice),
-        PlanMessage::new("old_consumer", old_consumer),
-        PlanMessage::new(
-            "no_undo",
-            "This cannot be undone: a claim belongs to the session that created it.",
-        ),
+        Warning::WorkedOnTwice { disconnected },
+        Warning::OldConsumer {
+            library,
+            position: action.to,
+        },
+        Warning::NoUndo {
+            change: IrreversibleChange::GiveBack,
+        },
     ];
     if action.to == ReturnPosition::Tail {
-        warnings.push(age_resets());
+        warnings.push(Warning::AgeResets);
     }
 
     warnings

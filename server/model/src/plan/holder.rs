@@ -6,10 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::action::{Confirmation, ExpectedZnode};
+use zooscope_protocol::action::{Confirmation, ExpectedZnode, Guard, Prompt, TouchedZnode};
+use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{
-    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step,
-    Target, Timestamp, ZnodePath,
+    Action, Confidence, LockKind, Member, MemberState, Refusal, RefusalCode, Step, Target,
+    Timestamp, ZnodePath,
 };
 
 use super::{Draft, check_readable, expected_znode, identity_guards, not_allowed};
@@ -165,7 +166,7 @@ impl<'a> LockMember<'a> {
             identities: vec![self.expected_znode()],
             ..Draft::new(
                 self.lock_path.clone(),
-                Confirmation::by_name("the name of the lock", name),
+                Confirmation::by_name(Prompt::LockName, name),
             )
         }
     }
@@ -206,31 +207,19 @@ impl<'a> LockMember<'a> {
     }
 
     /// The guards of a plan for a holder, besides those of its znode.
-    pub(super) fn holder_guards(&self) -> [PlanMessage; 2] {
-        let (code, sentence) = match self.lock.release.pin {
-            IdentityPin::UniqueName if self.lock.recipe.declared.is_some() => (
-                "unique_name",
-                "The declared recipe says that the name is never used twice.",
-            ),
-            IdentityPin::UniqueName => (
-                "unique_name",
-                "The name contains a UUID that is never used twice.",
-            ),
-            IdentityPin::Touch | IdentityPin::Never => (
-                "touched",
-                "The znode's own data is written back to it first, and the returned stat is compared with the plan.",
-            ),
-            IdentityPin::Parent => (
-                "parent_pinned",
-                "The directory's own data is written back to it first, so that a recreated directory is noticed.",
-            ),
+    pub(super) fn holder_guards(&self) -> [Guard; 2] {
+        let same_znode = match self.lock.release.pin {
+            IdentityPin::UniqueName => Guard::UniqueName {
+                declared: self.lock.recipe.declared.is_some(),
+            },
+            IdentityPin::Touch | IdentityPin::Never => Guard::Touched {
+                znode: TouchedZnode::Holder,
+            },
+            IdentityPin::Parent => Guard::ParentPinned,
         };
 
-        let holds = format!("{} holds the lock.", self.member.name);
-        [
-            PlanMessage::new("still_holder", holds),
-            PlanMessage::new(code, sentence),
-        ]
+        let znode = FactPath::from(&self.member.path);
+        [Guard::StillHolder { znode }, same_znode]
     }
 }
 

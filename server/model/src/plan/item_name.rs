@@ -1,7 +1,8 @@
 //! Names new items. The name decides their position in the queue.
 
-use zooscope_protocol::action::{Due, Put};
-use zooscope_protocol::{Item, PlanMessage, QueueKind, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::action::{Due, Put, Warning};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{Item, QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::items::{QueuedItem, not_item};
 use super::{bad_request, not_allowed};
@@ -73,8 +74,8 @@ pub(super) fn tail_prefix(
     item.sibling_path(&name)
 }
 
-/// The name that puts an item first, and a message if that changes its priority or time.
-pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMessage>), Refusal> {
+/// The name that puts an item first, and a warning if that changes its priority or time.
+pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warning>), Refusal> {
     let prefix = item.name_prefix()?;
     let first = item
         .items
@@ -110,22 +111,19 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
         )));
     };
 
-    let sentence = format!(
-        "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
-        first.name
-    );
+    let warning = Warning::PriorityChanges {
+        priority,
+        first: first.path.into(),
+    };
 
-    Ok((
-        NewName::Numbered(item.sibling_path(&name)?),
-        Some(PlanMessage::new("priority_changes", sentence)),
-    ))
+    Ok((NewName::Numbered(item.sibling_path(&name)?), Some(warning)))
 }
 
 /// A name that sorts right before the first item of a delay queue.
 fn earlier_time(
     item: &QueuedItem<'_>,
     first: &Item,
-) -> Result<(NewName, Option<PlanMessage>), Refusal> {
+) -> Result<(NewName, Option<Warning>), Refusal> {
     let time = first.not_before.map(|time| Timestamp(time.0 - 1));
     let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {
         return Err(not_allowed(format!(
@@ -135,15 +133,12 @@ fn earlier_time(
     };
 
     let path = item.sibling_path(&time_prefix(time))?;
-    let sentence = format!(
-        "The item's time becomes {time}, right before that of {}.",
-        first.name
-    );
+    let warning = Warning::TimeChanges {
+        time,
+        first: FactPath::from(&first.path),
+    };
 
-    Ok((
-        NewName::Numbered(path),
-        Some(PlanMessage::new("time_changes", sentence)),
-    ))
+    Ok((NewName::Numbered(path), Some(warning)))
 }
 
 /// Refuses a priority or a time if the recipe has none.

@@ -1,8 +1,8 @@
 //! The checks that all actions on queue items share.
 
-use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::action::{Confirmation, Effect, Guard, Prompt, Warning};
 use zooscope_protocol::{
-    Confidence, Item, PlanMessage, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
+    Confidence, Item, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
 };
 
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed};
@@ -50,12 +50,11 @@ impl<'a> QueuedItem<'a> {
     /// The draft of an action on the item. Its transaction fails if a consumer has the item.
     pub(super) fn draft(&self, target: &Target) -> Result<Draft, Refusal> {
         let mut guards = identity_guards(target);
-        guards.extend(self.queue.claims.as_ref().map(|claims| {
-            let sentence = format!(
-                "No consumer has taken the item: its claim in `{claims}` is created and deleted in the same transaction."
-            );
-            PlanMessage::new("not_taken", sentence)
-        }));
+        if let Some(claims) = &self.queue.claims {
+            guards.push(Guard::NotTaken {
+                claims: claims.into(),
+            });
+        }
 
         Ok(Draft {
             steps: self.try_lock_step(&self.item.name)?.into_iter().collect(),
@@ -64,9 +63,15 @@ impl<'a> QueuedItem<'a> {
             identities: vec![expected_znode(&target.path, self.znode)],
             ..Draft::new(
                 self.queue_path.clone(),
-                Confirmation::by_name("the item's name", &self.item.name),
+                Confirmation::by_name(Prompt::ItemName, &self.item.name),
             )
         })
+    }
+
+    pub(super) fn same_content(&self) -> Effect {
+        Effect::SameContent {
+            size: self.item.size,
+        }
     }
 
     /// Refuses dead letters, and items that have children or are too large.
@@ -134,20 +139,15 @@ impl<'a> QueuedItem<'a> {
     }
 
     /// Warns that a consumer may be processing the item although the tree does not show it.
-    fn in_flight_warnings(&self) -> Vec<PlanMessage> {
+    fn in_flight_warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
         if self.queue.claims.is_some() || self.is_dead_letter() {
             return warnings;
         }
 
-        warnings.push(PlanMessage::new(
-            "in_flight_invisible",
-            if self.queue.recipe.declared.is_some() {
-                "The console cannot tell whether a consumer is already processing the item. If one is, the item is processed twice."
-            } else {
-                "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
-            },
-        ));
+        warnings.push(Warning::InFlightInvisible {
+            declared: self.queue.recipe.declared.is_some(),
+        });
 
         if self
             .queue
@@ -155,11 +155,7 @@ impl<'a> QueuedItem<'a> {
             .names
             .contains(&"curator.DistributedQueue")
         {
-            warnings.push(PlanMessage::new(
-                "lock_path_unknown",
-                "If this queue was built with a lock path that the console does not see, a consumer may be processing the item, and it is \
-                 processed twice.",
-            ));
+            warnings.push(Warning::LockPathUnknown);
         }
 
         warnings

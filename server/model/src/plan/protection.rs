@@ -2,7 +2,9 @@
 
 use std::iter::successors;
 
-use zooscope_protocol::{Confidence, LockKind, Plan, PlanMessage, Refusal, ZnodePath};
+use zooscope_protocol::action::{DirectoryKind, Protection, RecipeDirectory, Warning};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
 use super::holder::is_in_inner_lock;
 use super::not_allowed;
@@ -28,17 +30,19 @@ struct Owner<'a> {
 pub(super) fn check_change(
     state: &ClusterState,
     znode: &ZnodePath,
-) -> Result<Vec<PlanMessage>, Refusal> {
+) -> Result<Vec<Warning>, Refusal> {
     check_reserved(znode)?;
     let Some(owner) = owner(state, znode) else {
         return Ok(Vec::new());
     };
     if owner.is_member && owner.protection().is_none() {
-        let kind = owner.lock_or_queue.kind();
-        let advice = match kind {
-            "group" => "stop its client",
-            "lock" => "use the action `release`",
-            _ => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
+        let (kind, advice) = match owner.lock_or_queue.kind() {
+            DirectoryKind::Group => ("group", "stop its client"),
+            DirectoryKind::Lock => ("lock", "use the action `release`"),
+            DirectoryKind::Queue => (
+                "queue",
+                "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
+            ),
         };
 
         let path = &owner.path;
@@ -54,17 +58,16 @@ pub(super) fn check_change(
 pub(super) fn check_new_child(
     state: &ClusterState,
     parent: &ZnodePath,
-) -> Result<Vec<PlanMessage>, Refusal> {
+) -> Result<Vec<Warning>, Refusal> {
     let Some(owner) = owner(state, parent) else {
         return Ok(Vec::new());
     };
     if owner.lock_or_queue.is_certain() && owner.protection().is_none() {
-        let kind = owner.lock_or_queue.kind();
         let path = &owner.path;
-        let advice = if kind == "queue" {
-            "use the action `put`"
-        } else {
-            "create it elsewhere"
+        let (kind, advice) = match owner.lock_or_queue.kind() {
+            DirectoryKind::Group => ("group", "create it elsewhere"),
+            DirectoryKind::Lock => ("lock", "create it elsewhere"),
+            DirectoryKind::Queue => ("queue", "use the action `put`"),
         };
         return Err(not_allowed(format!(
             "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
@@ -157,11 +160,18 @@ impl<'a> LockOrQueue<'a> {
         }
     }
 
-    pub(super) fn kind(self) -> &'static str {
+    pub(super) fn kind(self) -> DirectoryKind {
         match self {
-            Self::Lock(lock) if lock.kind == LockKind::Group => "group",
-            Self::Lock(_) => "lock",
-            Self::Queue(_) => "queue",
+            Self::Lock(lock) if lock.kind == LockKind::Group => DirectoryKind::Group,
+            Self::Lock(_) => DirectoryKind::Lock,
+            Self::Queue(_) => DirectoryKind::Queue,
+        }
+    }
+
+    pub(super) fn directory(self, path: &ZnodePath) -> RecipeDirectory {
+        RecipeDirectory {
+            kind: self.kind(),
+            path: path.into(),
         }
     }
 
@@ -196,28 +206,28 @@ impl<'a> LockOrQueue<'a> {
 
 impl Owner<'_> {
     /// Why a change needs a policy rule that allows it. `None` if it needs none.
-    fn protection(&self) -> Option<String> {
-        match self.lock_or_queue.recipe().protection {
-            Some(reason) => Some(reason.to_owned()),
-            None if self.is_member && !self.lock_or_queue.is_certain() => Some(format!(
-                "`{}` only looks like a {}, and its clients may fail if a member changes.",
-                self.path,
-                self.lock_or_queue.kind()
-            )),
-            None => None,
+    fn protection(&self) -> Option<Protection> {
+        if let Some(description) = self.lock_or_queue.recipe().protection {
+            let description = Verbatim::new(description);
+            return Some(Protection::OtherSystem { description });
+        }
+
+        let is_likely_member = self.is_member && !self.lock_or_queue.is_certain();
+        is_likely_member.then(|| Protection::LikelyMember {
+            owner: self.directory(),
+        })
+    }
+
+    fn warning(&self) -> Warning {
+        match self.protection() {
+            Some(protection) => Warning::Protection { protection },
+            None => Warning::UsedByClients {
+                owner: self.directory(),
+            },
         }
     }
 
-    fn warning(&self) -> PlanMessage {
-        if let Some(reason) = self.protection() {
-            return PlanMessage::new(Plan::PROTECTION_WARNING, reason);
-        }
-
-        let kind = self.lock_or_queue.kind();
-        let sentence = format!(
-            "Clients of the {kind} `{}` may depend on this znode.",
-            self.path
-        );
-        PlanMessage::new("used_by_clients", sentence)
+    fn directory(&self) -> RecipeDirectory {
+        self.lock_or_queue.directory(&self.path)
     }
 }

@@ -1,7 +1,8 @@
 //! Adding an item to a queue. It has the name and the framing that the recipe's own producers use.
 
-use zooscope_protocol::action::{Confirmation, CreateMode, Put};
-use zooscope_protocol::{Bytes, Item, PlanMessage, QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::action::{Confirmation, CreateMode, Effect, Guard, Prompt, Put, Warning};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, RefusalCode, Step};
 
 use super::items::check_allowed;
 use super::{Draft, bad_request, item_name};
@@ -43,15 +44,14 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         .items
         .child(&prefix)
         .map_err(|error| bad_request(format!("`id`: {error}")))?;
-    let (data, framing) = if queue.item_kind == MemberKind::CuratorItem {
-        (framed(&put.data.0), ", including Curator's framing")
+
+    let framed = queue.item_kind == MemberKind::CuratorItem;
+    let data = if framed {
+        add_frame(&put.data.0)
     } else {
-        (put.data.0.clone(), "")
+        put.data.0.clone()
     };
-    let is_put = PlanMessage::new(
-        "is_put",
-        format!("An item of {} bytes is added{framing}.", data.len()),
-    );
+    let size = saturating_u32(data.len());
 
     Ok(Draft {
         steps: vec![Step::Create {
@@ -60,30 +60,25 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
             acl_of: queue.items.clone(),
             mode: CreateMode::Sequential,
         }],
-        guards: vec![PlanMessage::new(
-            "same_queue",
-            format!("`{}` is still the same queue.", put.queue),
-        )],
-        warnings: vec![PlanMessage::new(
-            "is_consumed",
-            "A consumer processes the item like any other, so make sure that it does no harm.",
-        )],
+        guards: vec![Guard::SameQueue {
+            queue: FactPath::from(&put.queue),
+        }],
+        warnings: vec![Warning::IsConsumed { restored: false }],
         effects: vec![
-            is_put,
-            PlanMessage::new(
-                "acl_of_directory",
-                format!("It gets the ACL of `{}`.", queue.items),
-            ),
+            Effect::IsPut { size, framed },
+            Effect::AclOfDirectory {
+                directory: FactPath::from(&queue.items),
+            },
         ],
         ..Draft::new(
             put.queue.clone(),
-            Confirmation::by_name("the name of the queue", put.queue.name()),
+            Confirmation::by_name(Prompt::QueueName, put.queue.name()),
         )
     })
 }
 
 /// The data of one item as Curator's `ItemSerializer` (5.7) writes it.
-fn framed(data: &[u8]) -> Vec<u8> {
+fn add_frame(data: &[u8]) -> Vec<u8> {
     let length = saturating_u32(data.len());
     [
         &Item::CURATOR_FRAME[..],

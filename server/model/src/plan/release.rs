@@ -1,12 +1,13 @@
 //! Releases a lock by deleting the holder's znode, if it is unchanged since the review.
 
-use zooscope_protocol::{LockKind, LockMode, Member, PlanMessage, Refusal, Target, ZnodePath};
+use zooscope_protocol::action::{Effect, IrreversibleChange, NamedLock, Warning};
+use zooscope_protocol::fact::{Client, Verbatim};
+use zooscope_protocol::{LockKind, LockMode, Member, Refusal, Target};
 
 use super::cure::cure_first;
 use super::holder::LockMember;
 use super::{Draft, current_znode};
-use crate::holders::describe_member;
-use crate::recipes::DetectedLock;
+use crate::recipes::{DetectedLock, OldHolder};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::watch_analysis::HolderCheck;
@@ -21,86 +22,71 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     draft.guards.extend(holder.holder_guards());
     draft.warnings = warnings(state, &holder);
     draft.warnings.extend(cure_first(state, &holder.lock_path));
-    draft.effects = effects(
-        state,
-        &holder.lock_path,
-        holder.lock,
-        std::slice::from_ref(&holder.member),
-    );
+
+    draft.effects = lock_effects(state, &[&holder], None);
+    if holder.member.session.is_some() {
+        draft.effects.push(Effect::SessionLives { evicted: false });
+    }
+
     Ok(draft)
 }
 
-pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<PlanMessage> {
-    let rule = holder.lock.release;
-    let risk = match holder.lock.kind {
-        LockKind::Semaphore => "More clients than allowed may work at the same time.",
-        LockKind::Election => "Two leaders may be active at the same time.",
-        _ => "Two clients may work at the same time.",
+pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Warning> {
+    let kind = holder.lock.kind;
+    let reaction = Verbatim::new(holder.lock.release.reaction);
+    let old_holder = match holder.lock.release.old_holder {
+        OldHolder::NotTold => Warning::OldHolderNotTold { kind, reaction },
+        OldHolder::Fenced => Warning::OldHolderFenced { kind, reaction },
+        OldHolder::Unknown => Warning::OldHolderUnknown { kind, reaction },
     };
-    let sentence = format!(
-        "{risk} {} If that can do harm, stop its process first.",
-        rule.reaction
-    );
-    let mut warnings = vec![PlanMessage::new(rule.reaction_code, sentence)];
-    warnings.push(match holder.member.session {
-        Some(_) => PlanMessage::new("no_undo", "This cannot be undone. The old holder would have to queue again."),
-        None => PlanMessage::new(
-            "persistent_holder",
-            "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. Read its data first.",
-        ),
-    });
+
+    let lifetime = match holder.member.session {
+        Some(_) => Warning::NoUndo {
+            change: IrreversibleChange::Release,
+        },
+        None => Warning::PersistentHolder,
+    };
 
     let is_declared = holder.lock.recipe.declared.is_some();
-    warnings.extend(match holder.check_watches(state) {
+    let doubt = match holder.check_watches(state) {
         // Only for declared recipes: for others, `check_deletable` has refused.
-        Some(HolderCheck::Failed) => Some(PlanMessage::new(
-            "holder_waits",
-            "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, although the declared recipe says \
-             that it holds.",
-        )),
-        Some(HolderCheck::Unavailable) if !is_declared => Some(PlanMessage::new(
-            "holder_unchecked",
-            "The console could not check that this client really holds the lock. It is disconnected, or a ZooKeeper server does not \
-             report its watches; the Sessions page shows which. If in doubt, look at the client's log.",
-        )),
-        Some(HolderCheck::Pending) if !is_declared => Some(PlanMessage::new(
-            "holder_unchecked",
-            "The console could not check yet that this client really holds the lock. Plan again to repeat the check.",
-        )),
+        Some(HolderCheck::Failed) => Some(Warning::HolderWaits),
+        _ if is_declared => None,
+        Some(HolderCheck::Unavailable) => Some(Warning::HolderUnchecked { pending: false }),
+        Some(HolderCheck::Pending) => Some(Warning::HolderUnchecked { pending: true }),
         _ => None,
-    });
+    };
 
-    warnings
+    [old_holder, lifetime].into_iter().chain(doubt).collect()
 }
 
 /// The effects of releasing exactly these holders of a lock at once.
-pub(super) fn effects(
+pub(super) fn lock_effects(
     state: &ClusterState,
-    path: &ZnodePath,
-    lock: &DetectedLock,
-    released: &[Member],
-) -> Vec<PlanMessage> {
+    released: &[&LockMember<'_>],
+    at: Option<NamedLock>,
+) -> Vec<Effect> {
     const MAX_WAITERS: usize = 100;
 
-    let Some(directory) = state.directory(path) else {
+    let Some(LockMember {
+        lock_path, lock, ..
+    }) = released.first()
+    else {
+        return Vec::new();
+    };
+    let Some(directory) = state.directory(lock_path) else {
         return Vec::new();
     };
 
     let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
-    let other_holders = lock
-        .counts
-        .held_by
-        .saturating_sub(saturating_u32(released.len()));
-    let mut effects = next_holders(lock, &waiters, released.len(), other_holders);
+    let mut effects = next_holders(lock, &waiters, released.len(), at.as_ref());
 
-    if released.iter().any(|member| member.session.is_some()) {
-        if !lock.release.late_release.is_empty() {
-            effects.push(PlanMessage::new("old_release", lock.release.late_release));
-        }
-        effects.push(PlanMessage::new(
-            "session_lives",
-            "The old holder's session stays open, with its other locks and waits.",
-        ));
+    let has_session = released
+        .iter()
+        .any(|holder| holder.member.session.is_some());
+    if has_session && !lock.release.late_release.is_empty() {
+        let description = Verbatim::new(lock.release.late_release);
+        effects.push(Effect::OldRelease { at, description });
     }
 
     effects
@@ -111,16 +97,15 @@ fn next_holders(
     lock: &DetectedLock,
     waiters: &[Member],
     released: usize,
-    others: u32,
-) -> Vec<PlanMessage> {
+    at: Option<&NamedLock>,
+) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
 
     let Some(first) = waiters.first() else {
-        let sentence = "No client is waiting. The next one to ask gets the lock.";
-        return vec![PlanMessage::new("nobody_waits", sentence)];
+        return vec![Effect::NobodyWaits { at: at.cloned() }];
     };
 
-    let mut effects = Vec::new();
+    let others = lock.counts.held_by.saturating_sub(saturating_u32(released));
     let next_count = match lock.kind {
         // A reader can hold beside the remaining readers, a writer cannot.
         LockKind::ReadWrite if others > 0 && first.mode != LockMode::Read => 0,
@@ -136,40 +121,35 @@ fn next_holders(
         .waiter_count
         .saturating_sub(saturating_u32(next_count));
 
+    let mut effects = Vec::new();
     if next_count == 0 {
-        let readers = if others == 1 {
-            "1 other reader".to_owned()
-        } else {
-            format!("{others} other readers")
-        };
-        let sentence = format!(
-            "{} is next and keeps waiting for {readers}.",
-            describe_member(first)
-        );
-        effects.push(PlanMessage::new("next_still_waits", sentence));
+        effects.push(Effect::NextStillWaits {
+            at: at.cloned(),
+            client: Client::of(first),
+            readers: others,
+        });
         still_waiting = still_waiting.saturating_sub(1);
     }
 
     for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
-        let sentence = format!("{} gets the lock next.", describe_member(next));
-        effects.push(PlanMessage::new("next_holder", sentence));
+        effects.push(Effect::NextHolder {
+            at: at.cloned(),
+            client: Client::of(next),
+        });
     }
 
     if next_count > MAX_NAMED {
-        let sentence = format!(
-            "{} more clients get the lock with them.",
-            next_count - MAX_NAMED
-        );
-        effects.push(PlanMessage::new("more_next_holders", sentence));
+        effects.push(Effect::MoreNextHolders {
+            at: at.cloned(),
+            count: saturating_u32(next_count - MAX_NAMED),
+        });
     }
 
-    match still_waiting {
-        0 => {}
-        1 => effects.push(PlanMessage::new("still_waiting", "1 client keeps waiting.")),
-        count => effects.push(PlanMessage::new(
-            "still_waiting",
-            format!("{count} clients keep waiting."),
-        )),
+    if still_waiting > 0 {
+        effects.push(Effect::StillWaiting {
+            at: at.cloned(),
+            count: still_waiting,
+        });
     }
 
     effects

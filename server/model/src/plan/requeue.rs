@@ -3,12 +3,14 @@
 //! If consumers claim items, the transaction creates and deletes the claim, so it fails if a consumer has the item. The
 //! name keeps its priority, time or id unless another one is requested, and never grows (CURATOR-56).
 
-use zooscope_protocol::action::{QueueEnd, Requeue};
-use zooscope_protocol::{PlanMessage, QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::action::{Due, Effect, Guard, QueueEnd, Requeue, TailPosition, Warning};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{QueueKind, Refusal, RefusalCode, Step};
 
 use super::item_name::{self, NewName};
 use super::items::{QueuedItem, TakenPolicy};
-use super::{Draft, age_resets, bad_request, same_content};
+use super::{Draft, bad_request};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 pub(super) fn requeue(
@@ -35,7 +37,7 @@ pub(super) fn requeue(
     };
 
     let mut draft = item.draft(target)?;
-    let mut warnings = vec![age_resets()];
+    let mut warnings = vec![Warning::AgeResets];
     match name {
         NewName::Numbered(prefix) => draft.steps.push(Step::Move {
             from: target.path.clone(),
@@ -50,14 +52,10 @@ pub(super) fn requeue(
             }
 
             draft.steps.extend(item.try_lock_step(path.name())?);
-            draft.guards.push(PlanMessage::new(
-                "name_is_free",
-                format!("`{path}` does not exist."),
-            ));
-            warnings.push(PlanMessage::new(
-                "number_again",
-                "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had the same name.",
-            ));
+            draft.guards.push(Guard::NameIsFree {
+                path: FactPath::from(&path),
+            });
+            warnings.push(Warning::NumberAgain);
 
             draft.steps.push(Step::Rename {
                 from: target.path.clone(),
@@ -68,7 +66,7 @@ pub(super) fn requeue(
 
     warnings.extend(draft.warnings);
     warnings.extend(changes);
-    let effects = vec![new_position(&item, requeue), same_content(item.item.size)];
+    let effects = vec![new_position(&item, requeue), item.same_content()];
     Ok(Draft {
         warnings,
         effects,
@@ -76,33 +74,21 @@ pub(super) fn requeue(
     })
 }
 
-fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
+fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
     if requeue.to == QueueEnd::Head {
-        return PlanMessage::new("goes_to_head", "The item becomes the first one.");
+        return Effect::GoesToHead;
     }
 
-    let time = requeue.not_before.and_then(|due| due.time());
-    let sentence = match (
-        requeue.priority,
-        time,
-        item.queue.kind,
-        item.items.len().saturating_sub(1),
-    ) {
-        (Some(priority), ..) => {
-            format!("The item gets priority {priority} and becomes the last one with it.")
-        }
-        (_, Some(time), ..) => {
-            format!("Consumers take the item from {time} on, after others with the same time.")
-        }
-        (.., 0) => "The item remains the only one, with a new number.".to_owned(),
-        (_, _, QueueKind::Priority, _) => {
-            "The item becomes the last one with its priority.".to_owned()
-        }
-        (_, _, QueueKind::Delay, _) => {
-            "The item keeps its time and is taken after others with the same time.".to_owned()
-        }
-        (.., 1) => "The item goes to the tail, behind 1 other.".to_owned(),
-        (.., others) => format!("The item goes to the tail, behind {others} others."),
+    let time = requeue.not_before.and_then(Due::time);
+    let others = saturating_u32(item.items.len().saturating_sub(1));
+    let position = match (requeue.priority, time, item.queue.kind) {
+        (Some(priority), ..) => TailPosition::NewPriority { priority },
+        (_, Some(time), _) => TailPosition::NewTime { time },
+        _ if others == 0 => TailPosition::OnlyItem,
+        (.., QueueKind::Priority) => TailPosition::SamePriority,
+        (.., QueueKind::Delay) => TailPosition::SameTime,
+        _ => TailPosition::Behind { others },
     };
-    PlanMessage::new("goes_to_tail", sentence)
+
+    Effect::GoesToTail { position }
 }

@@ -3,15 +3,18 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::action::{Effect, Guard, Protection, Warning};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
-    Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath,
+    Action, Confidence, Plan, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath,
 };
 
-use super::items::{check_allowed, queue_with_items};
+use super::items::queue_with_items;
 use super::protection::check_change;
 use super::znodes::replace_data;
-use super::{Draft, SavedZnode, no_snapshot, not_allowed, set_acl};
+use super::{Draft, SavedZnode, data_size, no_snapshot, not_allowed, set_acl};
 use crate::recipes::DetectedQueue;
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 /// How an action is undone.
@@ -81,12 +84,13 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
         Refusal::new(RefusalCode::Changed, detail)
     })?;
 
-    let current = znode.stat().data_length;
-    let replaced =
-        format!("The current data ({current} bytes) is replaced by the old data ({size} bytes).");
+    let effect = Effect::DataRestored {
+        current_size: data_size(znode),
+        restored_size: *size,
+    };
     Ok(Draft {
         warnings: check_change(state, path)?,
-        effects: vec![PlanMessage::new("is_replaced", replaced)],
+        effects: vec![effect],
         ..replace_data(path, znode, sha256.clone(), *size)
     })
 }
@@ -99,7 +103,7 @@ fn recreate(
     let mut steps = Vec::new();
     let mut restored = BTreeSet::new();
     let mut scope = first.path.parent().unwrap_or_default();
-    let mut warnings: Vec<PlanMessage> = Vec::new();
+    let mut warnings = Vec::new();
     for znode in deleted {
         if state.tree.get(&znode.path).is_some() {
             let detail = format!(
@@ -136,30 +140,14 @@ fn recreate(
         restored.insert(&znode.path);
     }
 
-    let znodes = if deleted.len() == 1 {
-        "The znode is".to_owned()
-    } else {
-        format!("{} znodes are", deleted.len())
-    };
+    let count = saturating_u32(deleted.len());
 
     Ok(Draft {
         scope,
         steps,
-        guards: vec![PlanMessage::new(
-            "name_is_free",
-            "No znode of the same name exists.",
-        )],
+        guards: vec![Guard::NamesAreFree],
         warnings,
-        effects: vec![
-            PlanMessage::new(
-                "is_restored",
-                format!("{znodes} created again, with the same name, data and ACL."),
-            ),
-            PlanMessage::new(
-                "new_life",
-                "Its czxid, times and versions are new, and the sequence numbers of its children start again.",
-            ),
-        ],
+        effects: vec![Effect::IsRestored { count }, Effect::NewLife],
         ..Draft::for_znode(&first.path)
     })
 }
@@ -186,17 +174,19 @@ pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Opt
         .find(|path| state.lock(path).is_some())
 }
 
-fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {
-    let protection = check_allowed(path, queue).err();
-    let protection =
-        protection.map(|refusal| PlanMessage::new(Plan::PROTECTION_WARNING, refusal.detail));
-    let is_consumed = PlanMessage::new(
-        "is_consumed",
-        "A consumer takes the item again. It returns to its old position, before newer items.",
-    );
+fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if let Some(description) = queue.recipe.protection {
+        let description = Verbatim::new(description);
+        let protection = Protection::OtherSystem { description };
+        warnings.push(Warning::Protection { protection });
+    } else if queue.recipe.confidence == Confidence::Likely {
+        let protection = Protection::LikelyQueue { queue: path.into() };
+        warnings.push(Warning::Protection { protection });
+    }
 
-    protection
-        .into_iter()
-        .chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed))
-        .collect()
+    if queue.kind != QueueKind::DeadLetter {
+        warnings.push(Warning::IsConsumed { restored: true });
+    }
+    warnings
 }

@@ -3,7 +3,8 @@
 //! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session watches its own znode. Any other client
 //! would only lose its data, and the candidates of a LeaderLatch would never lead again.
 
-use zooscope_protocol::{Member, PlanMessage, Refusal, Step, Target};
+use zooscope_protocol::action::{Effect, MissingWatches, Warning};
+use zooscope_protocol::{Member, Refusal, Step, Target};
 
 use super::holder::LockMember;
 use super::{Draft, current_znode, not_allowed};
@@ -29,13 +30,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     draft.warnings.extend(check_listener(state, &holder)?);
 
     if was_asked {
-        let sentence = format!(
-            "The holder was already asked at {}, and still has the lock.",
-            stat.mtime
-        );
-        draft
-            .warnings
-            .push(PlanMessage::new("asked_before", sentence));
+        draft.warnings.push(Warning::AskedBefore { at: stat.mtime });
     }
 
     draft.steps.push(Step::RequestRelease {
@@ -43,16 +38,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         version: target.version,
     });
     draft.guards.extend(holder.holder_guards());
-    draft.effects = vec![
-        PlanMessage::new(
-            "asked",
-            "Curator notifies the program, which decides when to release the lock.",
-        ),
-        PlanMessage::new(
-            "watched_for",
-            "You will see whether it released the lock within ten seconds. If not, you can release it by force.",
-        ),
-    ];
+    draft.effects = vec![Effect::Asked, Effect::WatchedFor];
 
     Ok(draft)
 }
@@ -61,7 +47,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 fn check_listener(
     state: &ClusterState,
     holder: &LockMember<'_>,
-) -> Result<Option<PlanMessage>, Refusal> {
+) -> Result<Option<Warning>, Refusal> {
     /// How long a client may take to set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
 
@@ -72,21 +58,16 @@ fn check_listener(
         czxid,
         ..
     } = &holder.member;
-    let reason = match state.session_report.watches.get(&holder.lock_path) {
-        None => {
-            "The console cannot tell whether the program listens for the request, because the servers do not report their watches. If it \
-             does not listen, nothing happens."
-        }
+    let missing = match state.session_report.watches.get(&holder.lock_path) {
+        None => MissingWatches::NoReport,
         Some(watches) if session.is_some_and(|session| watches.contains(session, path)) => {
             return Ok(None);
         }
         Some(watches) if created.millis_until(watches.at) < WATCH_DELAY_MS => {
-            "The console cannot tell yet whether the program listens for the request, because it has just acquired the lock. If it does \
-             not listen, nothing happens."
+            MissingWatches::JustAcquired
         }
         Some(watches) if !session.is_some_and(|session| watches.covers(session, *czxid)) => {
-            "The console cannot tell whether the program listens for the request, because no server reported its watches. If it \
-             does not listen, nothing happens."
+            MissingWatches::SessionNotReported
         }
         Some(_) => {
             return Err(not_allowed(
@@ -94,5 +75,5 @@ fn check_listener(
             ));
         }
     };
-    Ok(Some(PlanMessage::new("listener_unknown", reason)))
+    Ok(Some(Warning::ListenerUnknown { missing }))
 }

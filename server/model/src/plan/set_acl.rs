@@ -3,25 +3,22 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use zooscope_protocol::action::{ExcludedZnode, SetAcl};
-use zooscope_protocol::{AclEntry, PlanMessage, Refusal, RefusalCode, Step, Target};
+use zooscope_protocol::action::{
+    AclGrant, Effect, ExcludedZnode, Guard, SavedContent, SetAcl, SubtreeChange, Warning,
+};
+use zooscope_protocol::{AclEntry, Refusal, RefusalCode, Step, Target};
 
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
 use super::{
     Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed,
 };
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 const READ: u32 = 1;
 const ADMIN: u32 = 16;
-const PERMISSIONS: [(u32, &str); 5] = [
-    (READ, "read"),
-    (2, "write"),
-    (4, "create"),
-    (8, "delete"),
-    (ADMIN, "administer"),
-];
+
 /// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
 const MIN_HASH_LENGTH: usize = 28;
 /// The maximum size of the ACL of a subtree as JSON. A bulk job stores it once for each znode.
@@ -45,10 +42,9 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
     warnings.extend(access_warning(acl));
 
     let mut guards = identity_guards(target);
-    guards.push(PlanMessage::new(
-        "same_acl_version",
-        format!("Its ACL version is {acl_version}."),
-    ));
+    guards.push(Guard::SameAclVersion {
+        version: *acl_version,
+    });
 
     Ok(Draft {
         guards,
@@ -119,15 +115,12 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
 
     let znodes: Vec<_> = state.tree.subtree(path).collect();
     // Unlike a deletion, this takes no lock away from its holder, so locks in use are allowed.
-    let risk = "Their clients fail unless the new ACL gives them access.";
-    warnings.extend(recipe_warnings(state, &znodes, risk));
+    warnings.extend(recipe_warnings(state, &znodes, SubtreeChange::SetAcl));
 
     let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
     if unreadable > 0 {
-        let sentence = format!(
-            "The console may not read {unreadable} of these znodes. It cannot list their descendants, so ACLs there stay as they are."
-        );
-        warnings.push(PlanMessage::new("unreadable", sentence));
+        let count = saturating_u32(unreadable);
+        warnings.push(Warning::Unreadable { count });
     }
 
     warnings.extend(access_warning(acl));
@@ -146,10 +139,7 @@ pub(super) fn restore(
     saved: &[&SavedZnode],
 ) -> Result<Draft, Refusal> {
     let mut draft = Draft {
-        guards: vec![PlanMessage::new(
-            "same_acl_version",
-            "No ACL has changed since this action.",
-        )],
+        guards: vec![Guard::SameAcls],
         warnings: saved
             .iter()
             .find_map(|znode| access_warning(&znode.acl))
@@ -157,10 +147,9 @@ pub(super) fn restore(
             .collect(),
         effects: match saved {
             [znode] => effects(&znode.acl),
-            znodes => {
-                let sentence = format!("The old ACLs of {} znodes are written back.", znodes.len());
-                vec![PlanMessage::new("is_restored", sentence)]
-            }
+            znodes => vec![Effect::AclsRestored {
+                count: saturating_u32(znodes.len()),
+            }],
         },
         ..Draft::for_znode(&first.path)
     };
@@ -297,37 +286,23 @@ fn is_ip_range(id: &str) -> bool {
     bits.is_none_or(|bits| bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits))
 }
 
-fn access_warning(acl: &[AclEntry]) -> Option<PlanMessage> {
+fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
     let keeps_access = READ | ADMIN;
     let is_safe = acl
         .iter()
         .any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
 
-    (!is_safe).then(|| {
-        PlanMessage::new(
-            "console_access",
-            "The console can lose access. It needs an entry that lets its own user read and administer.",
-        )
-    })
+    (!is_safe).then_some(Warning::ConsoleAccess)
 }
 
-fn effects(acl: &[AclEntry]) -> Vec<PlanMessage> {
-    let entries: Vec<String> = acl.iter().map(describe).collect();
+fn effects(acl: &[AclEntry]) -> Vec<Effect> {
+    let entries = acl.iter().map(AclGrant::from).collect();
     vec![
-        PlanMessage::new("new_acl", format!("The new ACL: {}.", entries.join("; "))),
-        PlanMessage::new(
-            "can_be_restored",
-            "Old ACLs are stored with the audit log first, and can be restored from there.",
-        ),
+        Effect::NewAcl { entries },
+        Effect::CanBeRestored {
+            saved: SavedContent::Acls,
+        },
     ]
-}
-
-fn describe(entry: &AclEntry) -> String {
-    let granted = PERMISSIONS
-        .iter()
-        .filter(|(bit, _)| entry.permissions & bit != 0);
-    let granted: Vec<&str> = granted.map(|(_, word)| *word).collect();
-    format!("{} may {}", name(entry), granted.join(", "))
 }
 
 /// Without the hash of a password.

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::action::Confirmation;
-use zooscope_protocol::{
-    Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
+use zooscope_protocol::action::{
+    Confirmation, DirectoryKind, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt,
+    Protection, SavedContent, SubtreeChange, Warning,
 };
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Refusal, RefusalCode, SessionId, Step, Target, ZnodePath};
 
 use super::protection::{LockOrQueue, check_change};
 use super::restore::enclosing_lock;
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
@@ -18,8 +21,8 @@ use crate::tree::Znode;
 pub struct CheckedTree<'a> {
     /// A znode comes before its children.
     pub znodes: Vec<(ZnodePath, &'a Znode)>,
-    pub warnings: Vec<PlanMessage>,
-    pub effects: Vec<PlanMessage>,
+    pub warnings: Vec<Warning>,
+    pub effects: Vec<Effect>,
 }
 
 /// How many recipes a warning names.
@@ -104,22 +107,12 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
     };
 
     let mut guards = identity_guards(target);
-    let mut confirm = Confirmation::by_name("the name of the znode", target.path.name());
+    let mut confirm = Confirmation::by_name(Prompt::ZnodeName, target.path.name());
     if znodes.len() > 1 {
-        let expected = znodes.len().to_string();
-        confirm = Confirmation {
-            what: "the number of znodes".to_owned(),
-            expected,
-        };
-        guards.push(PlanMessage::new(
-            "same_subtree",
-            "The subtree contains exactly the listed znodes.",
-        ));
+        confirm = Confirmation::by_count(Prompt::ZnodeCount, znodes.len());
+        guards.push(Guard::SameSubtree);
 
-        effects.push(PlanMessage::new(
-            "all_or_none",
-            "They are deleted in one transaction: all of them or none.",
-        ));
+        effects.push(Effect::DeletedTogether);
     }
 
     Ok(Draft {
@@ -173,11 +166,7 @@ pub fn deletable_tree<'a>(
     }
 
     warnings.extend(check_unused(state, &znodes)?);
-    warnings.extend(recipe_warnings(
-        state,
-        &znodes,
-        "Their clients may fail without them.",
-    ));
+    warnings.extend(recipe_warnings(state, &znodes, SubtreeChange::Delete));
 
     let mut owners = BTreeMap::<SessionId, usize>::new();
     for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
@@ -185,14 +174,11 @@ pub fn deletable_tree<'a>(
     }
 
     warnings.extend(ephemerals_warning(&owners));
-    let count = match znodes.len() {
-        1 => "The znode is".to_owned(),
-        count => format!("{count} znodes are"),
-    };
-    let mut effects = vec![PlanMessage::new(
-        "is_gone",
-        format!("{count} deleted, with {bytes} bytes of data."),
-    )];
+
+    let mut effects = vec![Effect::ZnodesDeleted {
+        count: saturating_u32(znodes.len()),
+        size: bytes as u64,
+    }];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
 
     if target
@@ -200,13 +186,13 @@ pub fn deletable_tree<'a>(
         .parent()
         .is_some_and(|parent| enclosing_lock(state, &parent).is_some())
     {
-        let sentence = "This cannot be undone: the console does not restore znodes inside a lock.";
-        warnings.push(PlanMessage::new("no_undo", sentence));
+        warnings.push(Warning::NoUndo {
+            change: IrreversibleChange::DeleteInsideLock,
+        });
     } else if owners.values().sum::<usize>() < znodes.len() {
-        effects.push(PlanMessage::new(
-            "can_be_restored",
-            "Data and ACLs are stored with the audit log first, and can be restored from there.",
-        ));
+        effects.push(Effect::CanBeRestored {
+            saved: SavedContent::Znodes,
+        });
     }
 
     Ok(CheckedTree {
@@ -220,7 +206,7 @@ pub fn deletable_tree<'a>(
 fn check_unused(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
-) -> Result<Vec<PlanMessage>, Refusal> {
+) -> Result<Vec<Warning>, Refusal> {
     let mut likely = Vec::new();
     for (path, _) in znodes {
         let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
@@ -233,7 +219,7 @@ fn check_unused(
         let kind = lock_or_queue.kind();
         if lock_or_queue.is_certain() {
             let in_use = match kind {
-                "queue" => format!("an item of the queue `{path}` is being processed"),
+                DirectoryKind::Queue => format!("an item of the queue `{path}` is being processed"),
                 _ => format!("the lock `{path}` is held"),
             };
             return Err(not_allowed(format!(
@@ -241,65 +227,75 @@ fn check_unused(
             )));
         }
 
-        likely.push(format!(
-            "It contains `{path}`, which looks like a {kind} in use."
-        ));
+        likely.push(Protection::ContainsLikelyInUse {
+            directory: lock_or_queue.directory(path),
+        });
     }
 
     Ok(protection_warnings(likely))
 }
 
-/// Warnings about the recipes below the root of a subtree. `risk` describes the consequence for their clients.
+/// Warnings about the recipes below the root of a subtree.
 pub(super) fn recipe_warnings(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
-    risk: &str,
-) -> Vec<PlanMessage> {
+    change: SubtreeChange,
+) -> Vec<Warning> {
     let mut protection = Vec::new();
-    let mut others = Vec::new();
+    let mut named = Vec::new();
     for (path, _) in znodes.iter().skip(1) {
         let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
         match lock_or_queue.recipe().protection {
-            Some(reason) => protection.push(format!("It contains `{path}`. {reason}")),
-            None => others.push(format!("the {} `{path}`", lock_or_queue.kind())),
+            Some(description) => protection.push(Protection::ContainsOtherSystem {
+                path: path.into(),
+                description: Verbatim::new(description),
+            }),
+            None => named.push(lock_or_queue.directory(path)),
         }
     }
 
     let mut warnings = protection_warnings(protection);
-    if !others.is_empty() {
-        let sentence = format!("It contains {}. {risk}", list(&others, MAX_NAMED));
-        warnings.push(PlanMessage::new("contains_recipes", sentence));
+    if !named.is_empty() {
+        let more = truncate(&mut named, MAX_NAMED);
+        warnings.push(Warning::ContainsRecipes {
+            named,
+            more,
+            change,
+        });
     }
     warnings
 }
 
-fn protection_warnings(sentences: Vec<String>) -> Vec<PlanMessage> {
-    let warning = |sentence| PlanMessage::new(Plan::PROTECTION_WARNING, sentence);
-    sentences.into_iter().take(MAX_NAMED).map(warning).collect()
+fn protection_warnings(protections: Vec<Protection>) -> Vec<Warning> {
+    let named = protections.into_iter().take(MAX_NAMED);
+    named
+        .map(|protection| Warning::Protection { protection })
+        .collect()
 }
 
-fn ephemerals_warning(owners: &BTreeMap<SessionId, usize>) -> Option<PlanMessage> {
+fn ephemerals_warning(counts: &BTreeMap<SessionId, usize>) -> Option<Warning> {
     const MAX_SESSIONS: usize = 5;
 
-    let count: usize = owners.values().sum();
-    let sessions: Vec<String> = owners
-        .iter()
-        .map(|(session, count)| format!("session {session} owns {count}"))
-        .collect();
-    let sentence = format!(
-        "{count} of them are ephemeral and cannot be restored, and their clients may still need them: {}.",
-        list(&sessions, MAX_SESSIONS)
-    );
-    (count > 0).then(|| PlanMessage::new("ephemerals", sentence))
+    let owner = |(session, count): (&SessionId, &usize)| EphemeralOwner {
+        session: *session,
+        count: saturating_u32(*count),
+    };
+    let mut owners: Vec<EphemeralOwner> = counts.iter().map(owner).collect();
+    let more_owners = truncate(&mut owners, MAX_SESSIONS);
+
+    let count = saturating_u32(counts.values().sum());
+    (count > 0).then_some(Warning::Ephemerals {
+        count,
+        owners,
+        more_owners,
+    })
 }
 
-/// The first few names, and how many more there are.
-fn list(names: &[String], max: usize) -> String {
-    let listed = names[..names.len().min(max)].join(", ");
-    match names.len().saturating_sub(max) {
-        0 => listed,
-        more => format!("{listed} and {more} more"),
-    }
+/// Returns the number of removed values.
+fn truncate<T>(values: &mut Vec<T>, max: usize) -> u32 {
+    let removed = values.len().saturating_sub(max);
+    values.truncate(max);
+    saturating_u32(removed)
 }

@@ -2,13 +2,16 @@
 
 use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::action::{Create, CreateMode, SetData};
-use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::action::{
+    Create, CreateMode, Effect, Guard, SavedContent, SetData, Warning,
+};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::{Refusal, RefusalCode, Step, ZnodePath};
 
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{
-    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, target,
-    watchers_effect,
+    Draft, bad_request, current_znode, data_size, expected_znode, identity_guards, not_allowed,
+    target, watchers_effect,
 };
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -31,30 +34,18 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     }
 
     if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
-        warnings.push(PlanMessage::new(
-            "invalid_json",
-            "The old data is JSON. The new data is not.",
-        ));
+        warnings.push(Warning::InvalidJson);
     }
 
-    let replaced = format!(
-        "{} bytes of data are replaced by {}.",
-        znode.stat().data_length,
-        data.len()
-    );
-    let mut effects = vec![PlanMessage::new("is_replaced", replaced)];
+    let old_size = data_size(znode);
+    let new_size = saturating_u32(data.len());
+    let mut effects = vec![Effect::IsReplaced { old_size, new_size }];
     effects.extend(watchers_effect(state, |watched| watched == path));
-    effects.push(PlanMessage::new(
-        "can_be_restored",
-        "The old data is stored with the audit log first, and can be restored from there.",
-    ));
+    effects.push(Effect::CanBeRestored {
+        saved: SavedContent::Data,
+    });
 
-    let draft = replace_data(
-        path,
-        znode,
-        hex::encode(Sha256::digest(data)),
-        saturating_u32(data.len()),
-    );
+    let draft = replace_data(path, znode, hex::encode(Sha256::digest(data)), new_size);
 
     Ok(Draft {
         warnings,
@@ -111,25 +102,24 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     }
 
     let mut warnings = check_new_child(state, &parent)?;
-    let mut effects = vec![PlanMessage::new(
-        "is_created",
-        format!(
-            "A znode with {} bytes of data and the ACL of `{parent}` is created.",
-            data.0.len()
-        ),
-    )];
+    let mut effects = vec![Effect::IsCreated {
+        size: saturating_u32(data.0.len()),
+        acl_of: FactPath::from(&parent),
+    }];
 
-    if !missing.is_empty() {
-        let sentence = format!("Its missing parents are created, too: {}.", missing.len());
-        effects.push(PlanMessage::new("creates_parents", sentence));
+    if let Some(parent) = missing.last() {
+        effects.push(Effect::CreatesParents {
+            parent: parent.into(),
+            count: saturating_u32(missing.len()),
+        });
     }
 
-    effects.extend(lifetime(*mode)?.map(|sentence| PlanMessage::new("lifetime", sentence)));
+    check_ttl(*mode)?;
+    if !mode.is_persistent() {
+        effects.push(Effect::Lifetime { mode: *mode });
+    }
     if matches!(mode, CreateMode::Ttl(_)) {
-        warnings.push(PlanMessage::new(
-            "ttl_support",
-            "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.",
-        ));
+        warnings.push(Warning::TtlSupport);
     }
 
     let directories = missing.into_iter().map(|path| Step::CreateDirectory {
@@ -144,7 +134,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         mode: *mode,
     });
 
-    let guard = PlanMessage::new("name_is_free", "No znode of the same name exists.");
+    let guard = Guard::NameIsFree { path: path.into() };
     Ok(Draft {
         steps,
         guards: if is_sequential {
@@ -158,24 +148,16 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     })
 }
 
-/// Describes the special behaviour of a create mode.
-fn lifetime(mode: CreateMode) -> Result<Option<String>, Refusal> {
-    Ok(match mode {
-        CreateMode::Persistent => None,
-        CreateMode::Sequential => Some("ZooKeeper appends a number to its name.".to_owned()),
-        CreateMode::Container => {
-            Some("ZooKeeper deletes it some time after its last child was deleted.".to_owned())
-        }
-        CreateMode::Ttl(millis @ 1..=CreateMode::MAX_TTL_MS) => Some(format!(
-            "ZooKeeper deletes it if it has no children and its data has not changed for {millis} ms."
-        )),
-        CreateMode::Ttl(_) => {
-            return Err(bad_request(format!(
+fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
+    match mode {
+        CreateMode::Ttl(millis) if !(1..=CreateMode::MAX_TTL_MS).contains(&millis) => {
+            Err(bad_request(format!(
                 "`ttl` must be 1 to {} milliseconds",
                 CreateMode::MAX_TTL_MS
-            )));
+            )))
         }
-    })
+        _ => Ok(()),
+    }
 }
 
 fn check_size(data: &[u8]) -> Result<(), Refusal> {

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
-use super::release::{IdentityPin, ReleaseRule};
+use super::release::{IdentityPin, OldHolder, ReleaseRule};
 use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings, Structure};
 use crate::holders::HolderRule;
 use crate::members::{MemberKind, is_symfony_token};
@@ -37,7 +37,7 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
     layout: "`n-<seq>`, `lock-<seq>` or `<anything>-lock-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
         reaction: "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does continues.",
-        reaction_code: "old_holder_fenced",
+        old_holder: OldHolder::Fenced,
         late_release: "If the old holder drops its lock later, that succeeds.",
         waiter_deleted: "With zookeeper-client its lock() fails with RuntimeInconsistent when it wakes.",
         ..ReleaseRule::COMMON

@@ -8,12 +8,20 @@ pub(crate) struct ReleaseRule {
     pub(crate) revoke: Result<(), &'static str>,
     /// How the old holder reacts to the release, as a sentence.
     pub(crate) reaction: &'static str,
-    /// The code of the reaction in a plan.
-    pub(crate) reaction_code: &'static str,
+    pub(crate) old_holder: OldHolder,
     /// The effect of a late release by the old holder, as a sentence. Empty if it never releases.
     pub(crate) late_release: &'static str,
     /// How a waiter reacts if its znode is deleted, as a sentence. It explains why waiters are never deleted.
     pub(crate) waiter_deleted: &'static str,
+}
+
+/// What a release means for the client that held the lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OldHolder {
+    NotTold,
+    /// Its writes through the lock fail.
+    Fenced,
+    Unknown,
 }
 
 /// Guards against deleting a newer znode with the same name.
@@ -35,7 +43,7 @@ impl ReleaseRule {
         pin: IdentityPin::Parent,
         revoke: Err("This library does not listen for requests to release."),
         reaction: "",
-        reaction_code: "old_holder_not_told",
+        old_holder: OldHolder::NotTold,
         late_release: "",
         waiter_deleted: "",
     };
@@ -44,7 +52,7 @@ impl ReleaseRule {
         pin: IdentityPin::Never,
         revoke: Err("There is no known way to ask a holder of this recipe to release."),
         reaction: "The old holder is not notified: it may continue as if it held the lock.",
-        reaction_code: "old_holder_unknown",
+        old_holder: OldHolder::Unknown,
         late_release: "",
         waiter_deleted: "It is not known what its program does when its znode is deleted.",
     };

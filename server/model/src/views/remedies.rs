@@ -1,7 +1,9 @@
 //! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
 
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
-use zooscope_protocol::{Action, Member, Plan, PlanMessage, Refusal, RefusalCode, ZnodePath};
+use zooscope_protocol::{Action, Member, Plan, Refusal, RefusalCode, ZnodePath};
 
 use crate::plan::{cures, plan};
 use crate::revision::Revision;
@@ -22,8 +24,11 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
 
     let cures = cures(revision.full(), path).into_iter();
-    let cures = cures
-        .map(|(target, why)| remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| why));
+    let cures = cures.map(|(target, blockage)| {
+        remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| {
+            Statement::from(Warning::Cure { blockage }).to_string()
+        })
+    });
     (remedies, cures.collect())
 }
 
@@ -33,14 +38,22 @@ fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
             revision,
             RemedyKind::Revoke,
             &Action::Revoke(holder.into()),
-            |plan| join_sentences(plan.effects.iter().take(1).chain(&plan.warnings)),
+            |plan| {
+                join_sentences(
+                    plan.effects
+                        .iter()
+                        .take(1)
+                        .map(ToString::to_string)
+                        .chain(plan.warnings.iter().map(ToString::to_string)),
+                )
+            },
         ),
         stop_client(revision, holder),
         remedy(
             revision,
             RemedyKind::Release,
             &Action::Release(holder.into()),
-            |plan| join_sentences(plan.warnings.iter().take(1)),
+            |plan| join_sentences(plan.warnings.iter().take(1).map(ToString::to_string)),
         ),
     ];
 
@@ -62,9 +75,8 @@ fn remedy(
     }
 }
 
-fn join_sentences<'a>(messages: impl Iterator<Item = &'a PlanMessage>) -> String {
-    let sentences: Vec<&str> = messages.map(|message| message.sentence.as_str()).collect();
-    sentences.join(" ")
+fn join_sentences(sentences: impl Iterator<Item = String>) -> String {
+    sentences.collect::<Vec<_>>().join(" ")
 }
 
 /// Includes the client's address and the number of its ephemeral znodes.

@@ -1,7 +1,8 @@
 //! Plans to replace ACLs.
 
 use zooscope_model::{Restoration, Revision, SavedZnode, acl_tree, plan_tree_part};
-use zooscope_protocol::action::{Batch, SetAcl};
+use zooscope_protocol::action::{Batch, SetAcl, WarningCode};
+use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step, Zxid};
 
 use crate::support::{at, first_lock, target, try_plan};
@@ -60,9 +61,9 @@ fn set_acl_warns_if_console_may_lose_access() {
 
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();
-    assert_eq!(plan.warnings[0].code, "console_access");
+    assert_eq!(plan.warnings[0].code(), WarningCode::ConsoleAccess);
     assert_eq!(
-        plan.effects[0].sentence,
+        plan.effects[0].to_string(),
         "The new ACL: `world:anyone` may read; `digest:ana` may read, write, create, delete, administer."
     );
     plan.remove_password_hashes();
@@ -132,7 +133,7 @@ fn acl_is_set_for_locks_in_use() {
         let codes: Vec<String> = tree
             .warnings
             .into_iter()
-            .map(|warning| warning.code)
+            .map(|warning| warning.code().to_string())
             .collect();
         Ok((tree.znodes.len(), codes))
     };

@@ -151,7 +151,11 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
             },
         ]
     );
-    assert!(plan.warnings[0].sentence.contains("it breaks the consumer"));
+    assert!(
+        plan.warnings[0]
+            .to_string()
+            .contains("it breaks the consumer")
+    );
 
     let plan = try_plan(&revision, &Action::Delete(Target::from(&letter))).unwrap();
     let deleted: Vec<_> = plan

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::{Revision, plan, views};
+use zooscope_protocol::action::{EffectCode, WarningCode};
 use zooscope_protocol::{Action, ClientInfo, FindingScope, Severity, Target, Timestamp};
 
 use crate::fixture::{Fixture, fixture};
@@ -294,14 +295,14 @@ fn old_persistent_lease_is_possibly_abandoned() {
     assert!(
         plan.effects
             .iter()
-            .any(|effect| effect.code == "next_holder"),
+            .any(|effect| effect.code() == EffectCode::NextHolder),
         "{:?}",
         plan.effects
     );
     assert!(
         plan.warnings
             .iter()
-            .any(|warning| warning.code == "persistent_holder"),
+            .any(|warning| warning.code() == WarningCode::PersistentHolder),
         "{:?}",
         plan.warnings
     );

@@ -646,5 +646,5 @@ fn likely_and_system_queues_refuse_actions() {
     assert_eq!(target.path.parent(), ZnodePath::parse(queue).ok());
     // The server refuses this unless a rule of the policy allows it.
     let deletion = try_plan(&recorded, &Action::DeleteTree(target)).unwrap();
-    assert!(codes(&deletion.warnings).contains(&Plan::PROTECTION_WARNING));
+    assert!(codes(&deletion.warnings).contains(&"protection"));
 }

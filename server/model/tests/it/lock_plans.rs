@@ -1,6 +1,7 @@
 //! Plans for locks of recorded trees: their steps, effects and refusals.
 
 use zooscope_model::{Revision, Tree, plan};
+use zooscope_protocol::action::EffectCode;
 use zooscope_protocol::{Action, Confidence, Member, Plan, RefusalCode, Step, Target, Zxid};
 
 use crate::fixture::fixture;
@@ -47,7 +48,7 @@ fn kazoo_release_pins_the_directory() {
     );
     assert!(
         plan.effects[0]
-            .sentence
+            .to_string()
             .contains(&lock.waiters[0].session.unwrap().to_string())
     );
     assert_eq!(plan.digest.len(), 64);
@@ -119,7 +120,12 @@ fn next_reader_joins_remaining_readers() {
         .find(|holder| holder.name.contains("__WRIT__"))
         .unwrap();
     let plan = plan(&revision, "demo", &Action::Release(Target::from(writer))).unwrap();
-    assert_eq!(plan.effects[0].code, "next_holder", "{:?}", plan.effects);
+    assert_eq!(
+        plan.effects[0].code(),
+        EffectCode::NextHolder,
+        "{:?}",
+        plan.effects
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_model::{Revision, plan, views};
-use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{
@@ -308,21 +308,21 @@ fn release_warnings_describe_each_library() {
         let expected = ["old_holder_not_told", "no_undo", "holder_unchecked"];
         assert_eq!(codes(&planned.warnings), expected, "{file}");
         assert!(
-            planned.warnings[0].sentence.contains(reaction),
+            planned.warnings[0].to_string().contains(reaction),
             "{file}: {}",
-            planned.warnings[0].sentence
+            planned.warnings[0]
         );
 
         let effect = planned
             .effects
             .iter()
-            .find(|message| message.code == "old_release")
+            .find(|message| message.code() == EffectCode::OldRelease)
             .unwrap();
 
         assert!(
-            effect.sentence.contains(late_release),
+            effect.to_string().contains(late_release),
             "{file}: {}",
-            effect.sentence
+            effect
         );
     }
 }
@@ -518,10 +518,10 @@ fn evict_releases_all_locks_of_session() {
         let here = planned
             .effects
             .iter()
-            .filter(|message| message.sentence.starts_with(&format!("At `/a/{lock}`")));
-        here.filter(|message| message.code != "old_release")
-            .map(|message| message.code.as_str())
-            .collect::<Vec<_>>()
+            .filter(|message| message.to_string().starts_with(&format!("At `/a/{lock}`")));
+        here.filter(|message| message.code() != EffectCode::OldRelease)
+            .map(|message| message.code().into())
+            .collect::<Vec<&str>>()
     };
 
     assert_eq!(next("one"), ["next_holder"]);
@@ -681,6 +681,6 @@ fn readers_after_released_writer_acquire_together() {
             "session_lives"
         ]
     );
-    assert!(planned.effects[3].sentence.starts_with("2 more"));
-    assert!(planned.effects[4].sentence.starts_with("1 client"));
+    assert!(planned.effects[3].to_string().starts_with("2 more"));
+    assert!(planned.effects[4].to_string().starts_with("1 client"));
 }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use zooscope_model::{
     Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree, plan, views,
 };
+use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{
-    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan,
-    PlanMessage, Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
+    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan, Queue,
+    RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
 };
 
 /// Paths with the sessions that watch them.
@@ -149,10 +150,12 @@ pub(crate) fn target(revision: &Revision, path: &str) -> Target {
     }
 }
 
-pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
-    messages
+pub(crate) fn codes<F: Fact<Code: Into<&'static str>>>(
+    statements: &[Statement<F>],
+) -> Vec<&'static str> {
+    statements
         .iter()
-        .map(|message| message.code.as_str())
+        .map(|statement| statement.code().into())
         .collect()
 }
 

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use zooscope_model::{Restoration, Revision, SavedZnode, TreeLimit, deletable_tree, plan_restore};
-use zooscope_protocol::action::{Batch, Create, CreateMode, Restore, SetData};
-use zooscope_protocol::{Action, Bytes, Plan, PlanMessage, RefusalCode, Step, Target, Zxid};
+use zooscope_protocol::action::{Batch, Create, CreateMode, EffectCode, Restore, SetData};
+use zooscope_protocol::fact::{Fact, Statement};
+use zooscope_protocol::{Action, Bytes, Plan, RefusalCode, Step, Target, Zxid};
 
 use crate::support::{assert_contains, at, target, try_plan, watches};
 use crate::test_tree::TestTree;
@@ -64,8 +65,8 @@ pub(crate) fn saved(path: &str, czxid: Zxid, version: i32) -> SavedZnode {
     }
 }
 
-fn has(messages: &[PlanMessage], code: &str) -> bool {
-    messages.iter().any(|message| message.code == code)
+fn has<F: Fact<Code: Into<&'static str>>>(statements: &[Statement<F>], code: &str) -> bool {
+    crate::support::codes(statements).contains(&code)
 }
 
 /// An application with a lock that is held, one that is idle, and a queue.
@@ -152,13 +153,13 @@ fn set_data_checks_version_and_content() {
     let watchers = plan
         .effects
         .iter()
-        .find(|effect| effect.code == "watchers")
+        .find(|effect| effect.code() == EffectCode::Watchers)
         .unwrap();
 
     assert!(
-        watchers.sentence.starts_with("At least 2 clients"),
+        watchers.to_string().starts_with("At least 2 clients"),
         "{}",
-        watchers.sentence
+        watchers
     );
 }
 
@@ -219,7 +220,7 @@ fn members_and_system_znodes_refuse_changes() {
         delete_tree(&revision, "/brokers"),
         create(&revision, "/brokers/ids/2", CreateMode::Persistent),
     ] {
-        assert!(has(&plan.unwrap().warnings, Plan::PROTECTION_WARNING));
+        assert!(has(&plan.unwrap().warnings, "protection"));
     }
 }
 
@@ -324,7 +325,7 @@ fn subtree_is_deleted_deepest_first() {
         .unwrap()
         .warnings
         .remove(0);
-    assert_contains(&ephemerals.sentence, "0x0000000000000007");
+    assert_contains(&ephemerals.to_string(), "0x0000000000000007");
 
     tree.dir("/app/config/new");
     let changed = tree.after(&revision);

@@ -1,19 +1,33 @@
 //! Plans: the exact steps of an action, and their preconditions.
 
+mod confirmation;
+mod effect;
+mod guard;
+mod redact;
+mod warning;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Action, CreateMode, RefusalCode, Target};
-use crate::escape::escape_invisible;
+use crate::fact::Statement;
 use crate::{AclEntry, Bytes, SessionId, Timestamp, ZnodePath, Zxid};
+
+pub use confirmation::{Confirmation, Prompt, PromptCode};
+pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
+pub use guard::{ComparedVersion, CurableFinding, Guard, GuardCode, TouchedZnode};
+pub use warning::{
+    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
+    Protection, RecipeDirectory, SubtreeChange, Warning, WarningCode,
+};
 
 /// The steps and effects of an action. They depend only on the action and the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
     /// SHA-256 of the cluster, the action, the steps and the guards, in hexadecimal. Warnings and effects are left out, so that
-    /// one more waiter does not invalidate the plan.
+    /// one more waiter does not invalidate the plan. So are all sentences.
     pub digest: String,
     pub action: Action,
     /// The affected lock or queue, or the first of several.
@@ -22,10 +36,10 @@ pub struct Plan {
     /// The operations of the transaction, in order.
     pub steps: Vec<Step>,
     /// Preconditions. Each is checked again right before the execution.
-    pub guards: Vec<PlanMessage>,
-    pub warnings: Vec<PlanMessage>,
+    pub guards: Vec<Statement<Guard>>,
+    pub warnings: Vec<Statement<Warning>>,
     /// The expected consequences.
-    pub effects: Vec<PlanMessage>,
+    pub effects: Vec<Statement<Effect>>,
     /// The text that the operator types to confirm.
     pub confirm: Confirmation,
     /// The znodes that must exist, starting with the target. Each is read again right before the execution.
@@ -158,26 +172,6 @@ pub enum Step {
     },
 }
 
-/// A sentence with a stable code.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct PlanMessage {
-    /// The code, for programs.
-    pub code: String,
-    /// The sentence, for people.
-    pub sentence: String,
-}
-
-/// The text that the operator types to confirm.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Confirmation {
-    /// A description of the text, such as `the name of the lock`.
-    pub what: String,
-    /// The expected text, ignoring case.
-    pub expected: String,
-}
-
 /// A znode that must exist.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -195,11 +189,6 @@ pub struct ExpectedZnode {
 }
 
 impl Plan {
-    /// The code of the guard for an item that is identified by its data, because its znode may be replaced.
-    pub const SAME_DATA_GUARD: &'static str = "same_data";
-    /// The code of the warning for a znode of another system. The plan is refused unless a rule of the policy allows the action by name.
-    pub const PROTECTION_WARNING: &'static str = "protection";
-
     /// The znodes that will be deleted.
     pub fn deleted_znodes(&self) -> impl Iterator<Item = &ExpectedZnode> {
         let deleted: BTreeSet<&ZnodePath> = self.steps.iter().filter_map(Step::deletes).collect();
@@ -212,7 +201,7 @@ impl Plan {
     pub fn follows_item_data(&self) -> bool {
         self.guards
             .iter()
-            .any(|guard| guard.code == Self::SAME_DATA_GUARD)
+            .any(|guard| guard.code() == GuardCode::SameData)
     }
 
     /// Removes the password hashes from new ACLs.
@@ -272,27 +261,20 @@ impl ExpectedZnode {
     }
 }
 
-impl Confirmation {
-    /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does
-    /// not confirm it.
-    pub fn by_name(what: &str, name: &str) -> Self {
-        Self {
-            what: what.to_owned(),
-            expected: escape_invisible(name),
-        }
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Whether a typed text is the expected one.
-    pub fn accepts(&self, typed: &str) -> bool {
-        !self.expected.is_empty() && typed.trim().eq_ignore_ascii_case(&self.expected)
-    }
-}
+    #[test]
+    fn plan_without_facts_is_read_from_the_audit_log() {
+        let stored = r#"{"digest":"d","action":{"type":"restore","audit_id":"1"},"subject":"/a","steps":[],"identities":[],
+            "guards":[{"code":"name_is_free","sentence":"Free."}],"warnings":[{"code":"hands_off","sentence":"Kafka."}],
+            "effects":[{"code":"is_restored","sentence":"Back."}],"confirm":{"what":"the name","expected":"a"},
+            "excluded":[{"path":"/a/b","code":"changed","detail":"gone"}]}"#;
 
-impl PlanMessage {
-    pub fn new(code: &str, sentence: impl Into<String>) -> Self {
-        Self {
-            code: code.to_owned(),
-            sentence: sentence.into(),
-        }
+        let plan: Plan = serde_json::from_str(stored).unwrap();
+        assert_eq!(plan.warnings[0].code(), WarningCode::Protection);
+        assert_eq!(plan.effects[0].to_string(), "Back.");
+        assert_eq!(plan.confirm.what.to_string(), "the name");
     }
 }

@@ -60,6 +60,14 @@ impl<F: Fact> Statement<F> {
 }
 
 #[cfg(feature = "facts")]
+impl<F: Fact> Statement<F> {
+    /// One statement for each fact, in the same order.
+    pub fn all(facts: impl IntoIterator<Item = F>) -> Vec<Self> {
+        facts.into_iter().map(Self::from).collect()
+    }
+}
+
+#[cfg(feature = "facts")]
 impl<F: Fact> From<F> for Statement<F> {
     fn from(fact: F) -> Self {
         Self {

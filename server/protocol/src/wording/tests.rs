@@ -8,6 +8,10 @@ use crate::fact::{Client, Excerpt, Fact, FactPath, Statement};
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
+mod effect;
+mod guard;
+mod warning;
+
 const ROOT: &str = "/shop";
 const CLIENT_NAME: &str = "ledger-04";
 const DATA: &str = "order 4711";

@@ -7,16 +7,16 @@ use futures::StreamExt as _;
 use parking_lot::Mutex;
 use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
 use zooscope_protocol::action::{
-    Batch, Confirmation, ExcludedZnode, Restore, ReturnPosition, SetAcl,
+    Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Restore, SetAcl, Warning,
+    WarningCode,
 };
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::bulk::{
     BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
     Selection,
 };
-use zooscope_protocol::{
-    Action, Item, Plan, PlanMessage, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid,
-};
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::{Action, Item, Plan, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid};
 
 use super::{Batching, BulkItem, BulkJob, to_u32};
 use crate::actions::ActionContext;
@@ -40,8 +40,8 @@ struct JobDraft {
     requirements: Requirements,
     affected_paths: BTreeSet<ZnodePath>,
     refused: Vec<ExcludedZnode>,
-    warnings: Vec<PlanMessage>,
-    effects: Vec<PlanMessage>,
+    warnings: Vec<Statement<Warning>>,
+    effects: Vec<Effect>,
 }
 
 impl ActionContext {
@@ -101,7 +101,8 @@ impl ActionContext {
         let action = request.action.clone();
         let mut items = Vec::new();
         let mut refused = Vec::new();
-        let (mut scope, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
+        let mut scope = None;
+        let mut warnings = Vec::new();
         let mut affected_paths = BTreeSet::new();
         let mut requirements = Requirements::default();
 
@@ -116,7 +117,7 @@ impl ActionContext {
                     affected_paths.extend(permission::affected_paths(&plan));
                     requirements.merge(&required);
                     scope = Some(common_ancestor(scope, plan.scope));
-                    merge_messages(&mut warnings, plan.warnings);
+                    merge_warnings(&mut warnings, plan.warnings);
                     items.push(BulkItem {
                         action,
                         bytes: estimated_bytes(revision, &path),
@@ -142,7 +143,7 @@ impl ActionContext {
         };
 
         Ok(self.new_job(JobDraft {
-            effects: vec![effect(&action)],
+            effects: vec![Effect::of_job(&action)],
             action,
             batching: Batching::Items,
             scope,
@@ -204,7 +205,8 @@ impl ActionContext {
         let affected_paths = znodes().cloned().chain(target.path.parent()).collect();
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(principal, &permissions, &affected_paths, cluster)?;
-        authorizer.check_protection(principal, &permissions, znodes(), cluster, &tree.warnings)?;
+        let warnings = Statement::all(tree.warnings);
+        authorizer.check_protection(principal, &permissions, znodes(), cluster, &warnings)?;
 
         let item = |(path, znode): &(ZnodePath, &Znode)| {
             let Stat {
@@ -246,7 +248,7 @@ impl ActionContext {
             requirements,
             affected_paths,
             refused: Vec::new(),
-            warnings: tree.warnings,
+            warnings,
             effects: tree.effects,
         }))
     }
@@ -290,7 +292,7 @@ impl ActionContext {
             affected_paths,
             refused: Vec::new(),
             warnings: Vec::new(),
-            effects: vec![effect(&BulkAction::Restore {})],
+            effects: vec![Effect::of_job(&BulkAction::Restore {})],
         }))
     }
 
@@ -303,10 +305,10 @@ impl ActionContext {
             mut effects,
             ..
         } = draft;
-        let unit = match batching {
-            Batching::Items => "items",
-            Batching::Subtree => "znodes",
-            Batching::Single => "transactions",
+        let (unit, prompt) = match batching {
+            Batching::Items => (JobUnit::Items, Prompt::ItemCount),
+            Batching::Subtree => (JobUnit::Znodes, Prompt::ZnodeCount),
+            Batching::Single => (JobUnit::Transactions, Prompt::TransactionCount),
         };
 
         let count = to_u32(items.len());
@@ -314,17 +316,13 @@ impl ActionContext {
         refused.truncate(MAX_REFUSED_LISTED);
 
         let batches = batching.batch_count(&items);
-        let transactions = if batches == 1 {
-            "one transaction".to_owned()
-        } else {
-            format!("{batches} transactions")
-        };
+
         effects.push(match action {
-            BulkAction::SetAcl { .. } => effect(&action),
-            _ => PlanMessage::new(
-                "in_batches",
-                format!("This takes at least {transactions}. Changed {unit} are skipped."),
-            ),
+            BulkAction::SetAcl { .. } => Effect::of_job(&action),
+            _ => Effect::InBatches {
+                transactions: batches,
+                unit,
+            },
         });
 
         let digest = plan_digest((self.name(), &self.principal.subject), &action, &items);
@@ -332,17 +330,14 @@ impl ActionContext {
         let plan = BulkPlan {
             digest,
             batches,
-            effects,
+            effects: Statement::all(effects),
             action,
             scope: draft.scope,
             count,
             refused,
             refused_count,
             warnings: draft.warnings,
-            confirm: Confirmation {
-                what: format!("the number of {unit}"),
-                expected: count.to_string(),
-            },
+            confirm: Confirmation::by_count(prompt, items.len()),
         };
 
         BulkJob {
@@ -488,12 +483,12 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
         || can_see_data && (contains(&String::from_utf8_lossy(&item.preview.0)) || is_in_origin())
 }
 
-/// Adds the messages whose code is new, except those that are about a single item.
-fn merge_messages(messages: &mut Vec<PlanMessage>, more: Vec<PlanMessage>) {
-    for message in more {
-        let is_known = messages.iter().any(|known| known.code == message.code);
-        if !is_known && message.code != "handled_again" {
-            messages.push(message);
+/// Adds the warnings whose code is new, except those that are about a single item.
+fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Warning>>) {
+    for warning in more {
+        let is_known = warnings.iter().any(|known| known.code() == warning.code());
+        if !is_known && warning.code() != WarningCode::HandledAgain {
+            warnings.push(warning);
         }
     }
 }
@@ -569,51 +564,6 @@ fn plan_digest(
     // These types can always be serialised.
     let json = serde_json::to_vec(&(cluster_and_subject, action, actions)).unwrap_or_default();
     sha256_hex(&json)
-}
-
-fn effect(action: &BulkAction) -> PlanMessage {
-    let (code, sentence) = match action {
-        BulkAction::Requeue { .. } => (
-            "goes_to_tail",
-            "The items move to the end of the queue, in their current order.",
-        ),
-        BulkAction::GiveBack {
-            to: ReturnPosition::Same,
-            ..
-        } => (
-            "given_back",
-            "The items become available again at their current positions.",
-        ),
-        BulkAction::GiveBack {
-            to: ReturnPosition::Tail,
-            ..
-        } => (
-            "goes_to_tail",
-            "The items become available again at the end of the queue.",
-        ),
-        BulkAction::DeadLetter {} => (
-            "set_aside",
-            "The items move to the dead letters, with their origin, your name and your reason. You can return them from there.",
-        ),
-        BulkAction::Replay {} => (
-            "goes_to_tail",
-            "The items return to the end of the queue that they came from, and consumers process them again.",
-        ),
-        BulkAction::Delete {} => (
-            "is_gone",
-            "The items are deleted. You can restore them from the audit log, one transaction at a time.",
-        ),
-        BulkAction::SetAcl { .. } => (
-            "one_by_one",
-            "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes before that are skipped.",
-        ),
-        BulkAction::Restore {} => (
-            "is_restored",
-            "Deleted znodes are created again with the same name, data and ACL, except ephemeral ones. Old ACLs are written back unless they \
-             have changed since. The last transaction is restored first.",
-        ),
-    };
-    PlanMessage::new(code, sentence)
 }
 
 #[cfg(test)]

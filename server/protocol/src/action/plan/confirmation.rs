@@ -1,0 +1,88 @@
+//! The text that an operator types before a plan is executed.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+#[cfg(feature = "facts")]
+use crate::escape::escape_invisible;
+use crate::fact::{Statement, fact};
+
+/// The text that the operator types to confirm. It never comes from the data of a znode.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Confirmation {
+    /// A description of the text, such as `the name of the lock`.
+    #[serde(deserialize_with = "statement_or_text")]
+    pub what: Statement<Prompt>,
+    /// The expected text, ignoring case.
+    pub expected: String,
+}
+
+fact!(
+    #[code(PromptCode)]
+    /// What the operator must type.
+    #[derive(Copy)]
+    pub enum Prompt {
+        LockName,
+        QueueName,
+        ItemName,
+        ZnodeName,
+        ItemCount,
+        ZnodeCount,
+        TransactionCount,
+        /// The last 8 digits of the evicted session.
+        SessionDigits,
+        /// The last 8 digits of the session that has taken the item.
+        ConsumerDigits,
+        /// Only in old audit entries, which have no code.
+        Unknown,
+    }
+);
+
+impl Confirmation {
+    /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does
+    /// not confirm it.
+    #[cfg(feature = "facts")]
+    pub fn by_name(prompt: Prompt, name: &str) -> Self {
+        Self {
+            what: prompt.into(),
+            expected: escape_invisible(name),
+        }
+    }
+
+    /// Asks for a number, in decimal digits without separators.
+    #[cfg(feature = "facts")]
+    pub fn by_count(prompt: Prompt, count: usize) -> Self {
+        Self::by_name(prompt, &count.to_string())
+    }
+
+    /// Whether a typed text is the expected one. Spaces around it are ignored.
+    pub fn accepts(&self, typed: &str) -> bool {
+        !self.expected.is_empty() && typed.trim().eq_ignore_ascii_case(&self.expected)
+    }
+}
+
+fn statement_or_text<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Statement<Prompt>, D::Error> {
+    if !deserializer.is_human_readable() {
+        return Statement::deserialize(deserializer);
+    }
+
+    match serde_json::Value::deserialize(deserializer)? {
+        serde_json::Value::String(text) => Ok(Statement::without_fact(PromptCode::Unknown, text)),
+        statement => Statement::deserialize(statement).map_err(serde::de::Error::custom),
+    }
+}
+
+#[cfg(all(test, feature = "facts"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_expectation_is_never_confirmed() {
+        let confirm = |expected| Confirmation::by_name(Prompt::ZnodeName, expected);
+        assert!(!confirm("").accepts(""));
+        assert!(confirm("ebb00147").accepts(" EBB00147 "));
+        assert!(!confirm("ebb00147").accepts("ebb00148"));
+    }
+}

@@ -1,0 +1,238 @@
+//! The expected consequences of plans.
+
+use crate::action::{CreateMode, ReturnPosition};
+use crate::bulk::BulkAction;
+use crate::fact::{Client, FactPath, Verbatim, fact};
+use crate::{AclEntry, Timestamp};
+
+fact!(
+    #[code(EffectCode)]
+    /// An expected consequence of a plan. Sizes are in bytes. `at` is set if the plan releases several locks.
+    pub enum Effect {
+        NobodyWaits {
+            at: Option<NamedLock>,
+        },
+        NextHolder {
+            at: Option<NamedLock>,
+            client: Client,
+        },
+        /// Clients that get the lock besides those that are named.
+        MoreNextHolders {
+            at: Option<NamedLock>,
+            count: u32,
+        },
+        /// The first waiter is a writer, and other readers still hold the lock.
+        NextStillWaits {
+            at: Option<NamedLock>,
+            client: Client,
+            readers: u32,
+        },
+        StillWaiting {
+            at: Option<NamedLock>,
+            count: u32,
+        },
+        /// What happens if the old holder releases later. `description` is from the recipe.
+        OldRelease {
+            at: Option<NamedLock>,
+            description: Verbatim,
+        },
+        /// Released locks that are not described.
+        MoreLocks {
+            count: u32,
+        },
+        /// `evicted` is false if only one lock is released.
+        SessionLives {
+            evicted: bool,
+        },
+        Asked,
+        WatchedFor,
+        /// Another pending lease of the semaphore can be acquired.
+        CountsAgain,
+        /// The owner of the deleted znode queues again. `writer` is `null` for a lease.
+        QueuesAgain {
+            writer: Option<Client>,
+        },
+        ReaderGoesOn {
+            reader: Client,
+        },
+        /// The action waits until no consumer has the item.
+        WhenFree,
+        GoesToHead,
+        GoesToTail {
+            position: TailPosition,
+        },
+        GivenBack,
+        SameContent {
+            size: u32,
+        },
+        /// The item becomes a dead letter.
+        SetAside {
+            letter: FactPath,
+        },
+        OriginKept,
+        /// `framed` is true if `size` includes Curator's framing.
+        IsPut {
+            size: u32,
+            framed: bool,
+        },
+        AclOfDirectory {
+            directory: FactPath,
+        },
+        /// The item is deleted.
+        IsGone,
+        ZnodesDeleted {
+            count: u32,
+            size: u64,
+        },
+        /// The actions of a batch succeed or fail together.
+        AllOrNone {
+            count: u32,
+        },
+        DeletedTogether,
+        CanBeRestored {
+            saved: SavedContent,
+        },
+        /// At least this many clients are notified.
+        Watchers {
+            count: u32,
+        },
+        /// `acl_of` is the closest ancestor that exists.
+        IsCreated {
+            size: u32,
+            acl_of: FactPath,
+        },
+        /// `parent` and `count - 1` of its ancestors are missing.
+        CreatesParents {
+            parent: FactPath,
+            count: u32,
+        },
+        Lifetime {
+            mode: CreateMode,
+        },
+        IsReplaced {
+            old_size: u32,
+            new_size: u32,
+        },
+        NewAcl {
+            entries: Vec<AclGrant>,
+        },
+        IsRestored {
+            count: u32,
+        },
+        /// A restored znode has a new stat.
+        NewLife,
+        DataRestored {
+            current_size: u32,
+            restored_size: u32,
+        },
+        AclsRestored {
+            count: u32,
+        },
+        ItemsRequeued,
+        ItemsGivenBack {
+            position: ReturnPosition,
+        },
+        ItemsSetAside,
+        ItemsReplayed,
+        ItemsDeleted,
+        /// ACLs are replaced without a transaction.
+        OneByOne,
+        JobRestored,
+        /// A job needs at least this many transactions.
+        InBatches {
+            transactions: u32,
+            unit: JobUnit,
+        },
+    }
+);
+
+fact!(
+    /// One of several locks of a plan.
+    pub struct NamedLock {
+        pub path: FactPath,
+    }
+);
+
+fact!(
+    /// The place of an item that gets a new number.
+    pub enum TailPosition {
+        Behind {
+            others: u32,
+        },
+        OnlyItem,
+        SamePriority,
+        SameTime,
+        NewPriority {
+            priority: i32,
+        },
+        NewTime {
+            time: Timestamp,
+        },
+        /// It was taken by a consumer.
+        GivenBack,
+        /// It was a dead letter.
+        Replayed {
+            directory: FactPath,
+        },
+    }
+);
+
+fact!(
+    /// What the audit log saves for an undo.
+    #[derive(Copy)]
+    pub enum SavedContent {
+        Item,
+        Znodes,
+        Data,
+        Acls,
+    }
+);
+
+fact!(
+    /// An entry of an ACL, without a password hash.
+    pub struct AclGrant {
+        /// `SCHEME:ID`, or `digest:USER`.
+        pub grantee: Verbatim,
+        /// The sum of 1 read, 2 write, 4 create, 8 delete and 16 admin.
+        pub permissions: u32,
+    }
+);
+
+fact!(
+    /// What a bulk job counts.
+    #[derive(Copy)]
+    pub enum JobUnit {
+        Items,
+        Znodes,
+        Transactions,
+    }
+);
+
+impl Effect {
+    /// What a bulk job does to its items.
+    pub fn of_job(action: &BulkAction) -> Self {
+        match action {
+            BulkAction::Requeue { .. } => Self::ItemsRequeued,
+            BulkAction::GiveBack { to, .. } => Self::ItemsGivenBack { position: *to },
+            BulkAction::DeadLetter {} => Self::ItemsSetAside,
+            BulkAction::Replay {} => Self::ItemsReplayed,
+            BulkAction::Delete {} => Self::ItemsDeleted,
+            BulkAction::SetAcl { .. } => Self::OneByOne,
+            BulkAction::Restore {} => Self::JobRestored,
+        }
+    }
+}
+
+impl From<&AclEntry> for AclGrant {
+    fn from(entry: &AclEntry) -> Self {
+        let id = match entry.id.split_once(':') {
+            Some((user, _hash)) if entry.scheme == "digest" => user,
+            _ => &entry.id,
+        };
+
+        Self {
+            grantee: Verbatim::new(format!("{}:{id}", entry.scheme)),
+            permissions: entry.permissions,
+        }
+    }
+}

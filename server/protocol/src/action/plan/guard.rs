@@ -1,0 +1,103 @@
+//! The preconditions of plans.
+
+use crate::fact::{FactPath, fact};
+use crate::{SessionId, Zxid};
+
+fact!(
+    #[code(GuardCode)]
+    /// A precondition that is checked again right before the execution.
+    ///
+    /// The digest of a plan covers its guards, so they contain no data of a znode.
+    pub enum Guard {
+        SameCzxid {
+            czxid: Zxid,
+        },
+        /// `session` is `null` for a persistent znode.
+        SameOwner {
+            session: Option<SessionId>,
+        },
+        SameVersion {
+            version: i32,
+        },
+        SameAclVersion {
+            version: i32,
+        },
+        /// No ACL has changed since the action that is undone.
+        SameAcls,
+        /// The item is identified by its data, because its znode may be replaced.
+        SameData,
+        /// The znodes of a batch are unchanged.
+        EachAsSeen {
+            compared: ComparedVersion,
+        },
+        /// The znodes of an evicted session are unchanged.
+        SameZnodes {
+            session: SessionId,
+        },
+        SameSubtree,
+        SameQueue {
+            queue: FactPath,
+        },
+        /// The consumer's claim on the item is unchanged.
+        SameMark {
+            claim: FactPath,
+            session: Option<SessionId>,
+            czxid: Zxid,
+        },
+        StillHolder {
+            znode: FactPath,
+        },
+        AllStillHolders,
+        /// The problem that the cure resolves still exists.
+        StillFound {
+            finding: CurableFinding,
+        },
+        AllOrNone,
+        /// The znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
+        UniqueName {
+            declared: bool,
+        },
+        /// A write detects that the znode was replaced by one of the same name.
+        Touched {
+            znode: TouchedZnode,
+        },
+        ParentPinned,
+        /// The consumer that has the item is disconnected.
+        OwnerGone,
+        /// `claims` is the directory in which consumers claim items.
+        NotTaken {
+            claims: FactPath,
+        },
+        NameIsFree {
+            path: FactPath,
+        },
+        NamesAreFree,
+    }
+);
+
+fact!(
+    /// The version of a znode that must not change.
+    #[derive(Copy)]
+    pub enum ComparedVersion {
+        Data,
+        Acl,
+    }
+);
+
+fact!(
+    /// A finding that is resolved by deleting one znode.
+    #[derive(Copy)]
+    pub enum CurableFinding {
+        WedgedSemaphore,
+        WatchesLater,
+    }
+);
+
+fact!(
+    /// The znode whose own data is written back to it.
+    #[derive(Copy)]
+    pub enum TouchedZnode {
+        Holder,
+        Claim,
+    }
+);

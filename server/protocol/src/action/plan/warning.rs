@@ -1,0 +1,217 @@
+//! The risks of plans.
+
+use crate::action::ReturnPosition;
+use crate::fact::{Excerpt, FactPath, Verbatim, fact};
+use crate::{LockKind, SessionId, Timestamp};
+
+fact!(
+    #[code(WarningCode)]
+    /// A risk that the operator accepts by executing a plan.
+    pub enum Warning {
+        /// The old holder continues. `reaction` is from the recipe.
+        OldHolderNotTold {
+            kind: LockKind,
+            reaction: Verbatim,
+        },
+        /// The old holder continues, but its writes through the lock fail.
+        OldHolderFenced {
+            kind: LockKind,
+            reaction: Verbatim,
+        },
+        /// The reaction of the old holder's library was not observed.
+        OldHolderUnknown {
+            kind: LockKind,
+            reaction: Verbatim,
+        },
+        NoUndo {
+            change: IrreversibleChange,
+        },
+        PersistentHolder,
+        /// The watches contradict a declared recipe.
+        HolderWaits,
+        /// The watches could not confirm the holder. `pending` is true if a later report may.
+        HolderUnchecked {
+            pending: bool,
+        },
+        Cure {
+            blockage: Blockage,
+        },
+        /// A cure that deletes `znode` is available.
+        CureFirst {
+            znode: FactPath,
+        },
+        /// An eviction skips this many locks.
+        LeftAlone {
+            count: u32,
+        },
+        AskedBefore {
+            at: Timestamp,
+        },
+        /// The holder may not listen for a request to release.
+        ListenerUnknown {
+            missing: MissingWatches,
+        },
+        WorkedOnTwice {
+            disconnected: bool,
+        },
+        /// The reaction of the consumer that loses its item.
+        OldConsumer {
+            library: ConsumerLibrary,
+            position: ReturnPosition,
+        },
+        AgeResets,
+        /// `first` is the first item of the queue.
+        PriorityChanges {
+            priority: i32,
+            first: FactPath,
+        },
+        /// `first` is the first item of the queue.
+        TimeChanges {
+            time: Timestamp,
+            first: FactPath,
+        },
+        NumberAgain,
+        /// Consumers do not claim items. `declared` is true for a declared recipe.
+        InFlightInvisible {
+            declared: bool,
+        },
+        LockPathUnknown,
+        /// `restored` is false for a new item.
+        IsConsumed {
+            restored: bool,
+        },
+        /// `reason` is why the item became a dead letter.
+        HandledAgain {
+            reason: Excerpt,
+        },
+        /// The plan is refused unless a rule of the policy allows the action by name.
+        // Audit logs contain the alias.
+        #[serde(alias = "hands_off")]
+        Protection {
+            protection: Protection,
+        },
+        UsedByClients {
+            owner: RecipeDirectory,
+        },
+        /// The subtree contains locks or queues: those in `named`, and `more`.
+        ContainsRecipes {
+            named: Vec<RecipeDirectory>,
+            more: u32,
+            change: SubtreeChange,
+        },
+        /// The subtree contains `count` ephemeral znodes, of the sessions in `owners` and of `more_owners`.
+        Ephemerals {
+            count: u32,
+            owners: Vec<EphemeralOwner>,
+            more_owners: u32,
+        },
+        Unreadable {
+            count: u32,
+        },
+        ConsoleAccess,
+        InvalidJson,
+        TtlSupport,
+        NeedsApproval,
+    }
+);
+
+fact!(
+    /// A change that the console cannot undo.
+    #[derive(Copy)]
+    pub enum IrreversibleChange {
+        Cure,
+        Release,
+        GiveBack,
+        DeleteInsideLock,
+    }
+);
+
+fact!(
+    /// A known reason why no client gets a lock.
+    pub enum Blockage {
+        /// A Curator semaphore has more leases than it allows.
+        WedgedSemaphore { lease: FactPath },
+        /// A reader of kazoo before 2.9 waits for a later writer.
+        WatchesLater { reader: FactPath, writer: FactPath },
+    }
+);
+
+fact!(
+    /// Why the watches of a holder are unknown.
+    #[derive(Copy)]
+    pub enum MissingWatches {
+        /// No server reports watches.
+        NoReport,
+        /// The holder may not have set its watch yet.
+        JustAcquired,
+        /// The holder's server did not answer.
+        SessionNotReported,
+    }
+);
+
+fact!(
+    /// A library whose consumers claim items.
+    #[derive(Copy)]
+    pub enum ConsumerLibrary {
+        Kazoo,
+        Curator,
+    }
+);
+
+fact!(
+    /// Why a change needs a rule of the policy. Each `description` is from the recipe.
+    pub enum Protection {
+        OtherSystem {
+            description: Verbatim,
+        },
+        ContainsOtherSystem {
+            path: FactPath,
+            description: Verbatim,
+        },
+        /// The znode is a member of a directory whose recipe is only likely.
+        LikelyMember {
+            owner: RecipeDirectory,
+        },
+        ContainsLikelyInUse {
+            directory: RecipeDirectory,
+        },
+        LikelyQueue {
+            queue: FactPath,
+        },
+    }
+);
+
+fact!(
+    /// A lock, group or queue.
+    pub struct RecipeDirectory {
+        pub kind: DirectoryKind,
+        pub path: FactPath,
+    }
+);
+
+fact!(
+    /// What clients use a directory for. Semaphores and elections are locks.
+    #[derive(Copy)]
+    pub enum DirectoryKind {
+        Lock,
+        Group,
+        Queue,
+    }
+);
+
+fact!(
+    /// The operation on each znode of a subtree.
+    #[derive(Copy)]
+    pub enum SubtreeChange {
+        Delete,
+        SetAcl,
+    }
+);
+
+fact!(
+    /// A session with the number of its znodes in a subtree.
+    pub struct EphemeralOwner {
+        pub session: SessionId,
+        pub count: u32,
+    }
+);

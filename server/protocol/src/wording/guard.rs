@@ -1,0 +1,68 @@
+//! The preconditions of plans, and the prompts of their confirmations.
+
+use super::Wording;
+use crate::action::{ComparedVersion, CurableFinding, Guard, Prompt, TouchedZnode};
+
+impl Wording for Guard {
+    fn sentence(&self) -> String {
+        match self {
+            Self::SameCzxid { czxid } => format!("The znode was created in transaction {czxid}."),
+            Self::SameOwner { session: Some(session) } => format!("Its owner is session {session}."),
+            Self::SameOwner { session: None } => "It is persistent.".into(),
+            Self::SameVersion { version } => format!("Its data version is {version}."),
+            Self::SameAclVersion { version } => format!("Its ACL version is {version}."),
+            Self::SameAcls => "No ACL has changed since this action.".into(),
+            Self::SameData => "The item may have a new znode by then, in the same queue and with exactly the same data.".into(),
+            Self::EachAsSeen { compared: ComparedVersion::Data } => "Each znode has the listed czxid, owner and data version.".into(),
+            Self::EachAsSeen { compared: ComparedVersion::Acl } => "Each znode has the listed czxid and ACL version.".into(),
+            Self::SameZnodes { session } => format!("Each znode has the listed czxid and version, and its owner is session {session}."),
+            Self::SameSubtree => "The subtree contains exactly the listed znodes.".into(),
+            Self::SameQueue { queue } => format!("`{}` is still the same queue.", queue.text()),
+            Self::SameMark { claim, session, czxid } => {
+                let owner = session.map_or_else(String::new, |id| format!(" by session {id}"));
+                format!("Its claim `{}` was created{owner} in transaction {czxid}.", claim.text())
+            }
+            Self::StillHolder { znode } => format!("{} holds the lock.", znode.name()),
+            Self::AllStillHolders => "Each znode is still a holder.".into(),
+            Self::StillFound { finding: CurableFinding::WedgedSemaphore } => "The finding `wedged_semaphore` still exists.".into(),
+            Self::StillFound { finding: CurableFinding::WatchesLater } => "The finding `watches_later` still exists.".into(),
+            Self::AllOrNone => "All are released in one transaction. If one of them has changed, none is released.".into(),
+            Self::UniqueName { declared: true } => "The declared recipe says that the name is never used twice.".into(),
+            Self::UniqueName { declared: false } => "The name contains a UUID that is never used twice.".into(),
+            Self::Touched { znode } => {
+                let znode = match znode {
+                    TouchedZnode::Holder => "znode",
+                    TouchedZnode::Claim => "claim",
+                };
+                format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
+            }
+            Self::ParentPinned => "The directory's own data is written back to it first, so that a recreated directory is noticed.".into(),
+            Self::OwnerGone => "The session that has taken it has no connection to any server.".into(),
+            Self::NotTaken { claims } => format!(
+                "No consumer has taken the item: its claim in `{}` is created and deleted in the same transaction.",
+                claims.text()
+            ),
+            Self::NameIsFree { path } => format!("`{}` does not exist.", path.text()),
+            Self::NamesAreFree => "No znode of the same name exists.".into(),
+        }
+    }
+}
+
+/// A noun phrase, which can follow "Type".
+impl Wording for Prompt {
+    fn sentence(&self) -> String {
+        let phrase = match self {
+            Self::LockName => "the name of the lock",
+            Self::QueueName => "the name of the queue",
+            Self::ItemName => "the item's name",
+            Self::ZnodeName => "the name of the znode",
+            Self::ItemCount => "the number of items",
+            Self::ZnodeCount => "the number of znodes",
+            Self::TransactionCount => "the number of transactions",
+            Self::SessionDigits => "the last 8 digits of the session",
+            Self::ConsumerDigits => "the last 8 digits of the session that has taken it",
+            Self::Unknown => "the expected text",
+        };
+        phrase.to_owned()
+    }
+}

@@ -1,0 +1,182 @@
+use super::warning::{TIME, from_recipe};
+use super::{assert_sentences, client, path};
+use crate::AclEntry;
+use crate::action::{
+    AclGrant, CreateMode, Effect, JobUnit, NamedLock, ReturnPosition, SavedContent, TailPosition,
+};
+
+#[test]
+fn effects() {
+    let examples = [
+        lock_effects(),
+        item_effects(),
+        znode_effects(),
+        job_effects(),
+    ];
+    assert_sentences("effects", examples.concat());
+}
+
+fn lock_effects() -> Vec<Effect> {
+    let lock = NamedLock {
+        path: path("locks/pay"),
+    };
+    let next_waits = |readers| Effect::NextStillWaits {
+        at: None,
+        client: client(),
+        readers,
+    };
+
+    vec![
+        Effect::NobodyWaits { at: None },
+        Effect::NextHolder {
+            at: None,
+            client: client(),
+        },
+        Effect::NextHolder {
+            at: Some(lock),
+            client: client(),
+        },
+        Effect::MoreNextHolders { at: None, count: 1 },
+        Effect::MoreNextHolders { at: None, count: 2 },
+        next_waits(1),
+        next_waits(2),
+        Effect::StillWaiting { at: None, count: 1 },
+        Effect::StillWaiting {
+            at: None,
+            count: 18,
+        },
+        Effect::OldRelease {
+            at: None,
+            description: from_recipe(),
+        },
+        Effect::MoreLocks { count: 1 },
+        Effect::MoreLocks { count: 2 },
+        Effect::SessionLives { evicted: false },
+        Effect::SessionLives { evicted: true },
+        Effect::Asked,
+        Effect::WatchedFor,
+        Effect::CountsAgain,
+        Effect::QueuesAgain { writer: None },
+        Effect::QueuesAgain {
+            writer: Some(client()),
+        },
+        Effect::ReaderGoesOn { reader: client() },
+    ]
+}
+
+fn item_effects() -> Vec<Effect> {
+    let tail = |position| Effect::GoesToTail { position };
+
+    vec![
+        Effect::WhenFree,
+        Effect::GoesToHead,
+        tail(TailPosition::Behind { others: 1 }),
+        tail(TailPosition::Behind { others: 2 }),
+        tail(TailPosition::OnlyItem),
+        tail(TailPosition::SamePriority),
+        tail(TailPosition::SameTime),
+        tail(TailPosition::NewPriority { priority: 5 }),
+        tail(TailPosition::NewTime { time: TIME }),
+        tail(TailPosition::GivenBack),
+        tail(TailPosition::Replayed {
+            directory: path("jobs"),
+        }),
+        Effect::GivenBack,
+        Effect::SameContent { size: 1 },
+        Effect::SetAside {
+            letter: path("jobs-dead-letter/letter-1"),
+        },
+        Effect::OriginKept,
+        Effect::IsPut {
+            size: 1,
+            framed: false,
+        },
+        Effect::IsPut {
+            size: 80,
+            framed: true,
+        },
+        Effect::AclOfDirectory {
+            directory: path("jobs"),
+        },
+        Effect::IsGone,
+        Effect::AllOrNone { count: 1 },
+        Effect::AllOrNone { count: 50 },
+    ]
+}
+
+fn znode_effects() -> Vec<Effect> {
+    let saved = |saved| Effect::CanBeRestored { saved };
+    let lifetime = |mode| Effect::Lifetime { mode };
+    let parents = |count| Effect::CreatesParents {
+        parent: path("config/prod/new"),
+        count,
+    };
+    let entries = vec![grant("world", "anyone", 1), grant("digest", "ana:HASH", 31)];
+
+    vec![
+        Effect::ZnodesDeleted { count: 1, size: 1 },
+        Effect::ZnodesDeleted { count: 4, size: 94 },
+        Effect::DeletedTogether,
+        saved(SavedContent::Item),
+        saved(SavedContent::Znodes),
+        saved(SavedContent::Data),
+        saved(SavedContent::Acls),
+        Effect::Watchers { count: 1 },
+        Effect::Watchers { count: 2 },
+        Effect::IsCreated {
+            size: 94,
+            acl_of: path("config"),
+        },
+        parents(1),
+        parents(2),
+        parents(3),
+        lifetime(CreateMode::Persistent),
+        lifetime(CreateMode::Sequential),
+        lifetime(CreateMode::Container),
+        lifetime(CreateMode::Ttl(60_000)),
+        Effect::IsReplaced {
+            old_size: 94,
+            new_size: 94,
+        },
+        Effect::IsReplaced {
+            old_size: 1,
+            new_size: 94,
+        },
+        Effect::NewAcl { entries },
+        Effect::IsRestored { count: 1 },
+        Effect::IsRestored { count: 4 },
+        Effect::NewLife,
+        Effect::DataRestored {
+            current_size: 94,
+            restored_size: 1,
+        },
+        Effect::AclsRestored { count: 4 },
+    ]
+}
+
+fn job_effects() -> Vec<Effect> {
+    let given_back = |position| Effect::ItemsGivenBack { position };
+    let batches = |transactions, unit| Effect::InBatches { transactions, unit };
+
+    vec![
+        Effect::ItemsRequeued,
+        given_back(ReturnPosition::Same),
+        given_back(ReturnPosition::Tail),
+        Effect::ItemsSetAside,
+        Effect::ItemsReplayed,
+        Effect::ItemsDeleted,
+        Effect::OneByOne,
+        Effect::JobRestored,
+        batches(1, JobUnit::Items),
+        batches(2, JobUnit::Znodes),
+        batches(3, JobUnit::Transactions),
+    ]
+}
+
+fn grant(scheme: &str, id: &str, permissions: u32) -> AclGrant {
+    AclGrant::from(&AclEntry {
+        scheme: scheme.to_owned(),
+        id: id.to_owned(),
+        permissions,
+    })
+}

@@ -1,0 +1,155 @@
+use super::{assert_sentences, excerpt, path, session};
+use crate::action::{
+    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
+    Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
+};
+use crate::fact::Verbatim;
+use crate::{LockKind, Timestamp};
+
+pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
+
+/// Stands for a sentence of a recipe. The model lists those.
+pub(super) fn from_recipe() -> Verbatim {
+    Verbatim::new("[From the recipe.]")
+}
+
+pub(super) fn directory(kind: DirectoryKind) -> RecipeDirectory {
+    let path = match kind {
+        DirectoryKind::Lock => path("locks/pay"),
+        DirectoryKind::Group => path("workers"),
+        DirectoryKind::Queue => path("jobs"),
+    };
+    RecipeDirectory { kind, path }
+}
+
+#[test]
+fn warnings() {
+    let examples = [lock_warnings(), item_warnings(), znode_warnings()];
+    assert_sentences("warnings", examples.concat());
+}
+
+fn lock_warnings() -> Vec<Warning> {
+    let no_undo = |change| Warning::NoUndo { change };
+    let cure = |blockage| Warning::Cure { blockage };
+    let listener = |missing| Warning::ListenerUnknown { missing };
+
+    vec![
+        Warning::OldHolderNotTold {
+            kind: LockKind::Semaphore,
+            reaction: from_recipe(),
+        },
+        Warning::OldHolderFenced {
+            kind: LockKind::ReadWrite,
+            reaction: from_recipe(),
+        },
+        Warning::OldHolderUnknown {
+            kind: LockKind::Election,
+            reaction: from_recipe(),
+        },
+        no_undo(IrreversibleChange::Cure),
+        no_undo(IrreversibleChange::Release),
+        no_undo(IrreversibleChange::GiveBack),
+        no_undo(IrreversibleChange::DeleteInsideLock),
+        Warning::PersistentHolder,
+        Warning::HolderWaits,
+        Warning::HolderUnchecked { pending: false },
+        Warning::HolderUnchecked { pending: true },
+        cure(Blockage::WedgedSemaphore {
+            lease: path("slots/leases/lease-0000000004"),
+        }),
+        cure(Blockage::WatchesLater {
+            reader: path("locks/pay/read-0000000001"),
+            writer: path("locks/pay/write-0000000002"),
+        }),
+        Warning::CureFirst {
+            znode: path("slots/leases/lease-0000000004"),
+        },
+        Warning::LeftAlone { count: 1 },
+        Warning::LeftAlone { count: 2 },
+        Warning::AskedBefore { at: TIME },
+        listener(MissingWatches::NoReport),
+        listener(MissingWatches::JustAcquired),
+        listener(MissingWatches::SessionNotReported),
+    ]
+}
+
+fn item_warnings() -> Vec<Warning> {
+    let consumer = |library, position| Warning::OldConsumer { library, position };
+    let first = || path("jobs/entry-0000000000");
+
+    vec![
+        Warning::WorkedOnTwice {
+            disconnected: false,
+        },
+        Warning::WorkedOnTwice { disconnected: true },
+        consumer(ConsumerLibrary::Kazoo, ReturnPosition::Same),
+        consumer(ConsumerLibrary::Kazoo, ReturnPosition::Tail),
+        consumer(ConsumerLibrary::Curator, ReturnPosition::Same),
+        Warning::AgeResets,
+        Warning::PriorityChanges {
+            priority: 99,
+            first: first(),
+        },
+        Warning::TimeChanges {
+            time: TIME,
+            first: first(),
+        },
+        Warning::NumberAgain,
+        Warning::InFlightInvisible { declared: false },
+        Warning::InFlightInvisible { declared: true },
+        Warning::LockPathUnknown,
+        Warning::IsConsumed { restored: false },
+        Warning::IsConsumed { restored: true },
+        Warning::HandledAgain { reason: excerpt() },
+    ]
+}
+
+fn znode_warnings() -> Vec<Warning> {
+    let protected = |protection| Warning::Protection { protection };
+    let lock = || directory(DirectoryKind::Lock);
+    let queue = || directory(DirectoryKind::Queue);
+    let contains = |named, more, change| Warning::ContainsRecipes {
+        named,
+        more,
+        change,
+    };
+    let owner = |count| EphemeralOwner {
+        session: session(),
+        count,
+    };
+
+    vec![
+        protected(Protection::OtherSystem {
+            description: from_recipe(),
+        }),
+        protected(Protection::ContainsOtherSystem {
+            path: path("controller"),
+            description: from_recipe(),
+        }),
+        protected(Protection::LikelyMember { owner: lock() }),
+        protected(Protection::ContainsLikelyInUse { directory: queue() }),
+        protected(Protection::LikelyQueue {
+            queue: path("jobs"),
+        }),
+        Warning::UsedByClients {
+            owner: directory(DirectoryKind::Group),
+        },
+        contains(vec![lock()], 0, SubtreeChange::Delete),
+        contains(vec![lock(), queue()], 3, SubtreeChange::SetAcl),
+        Warning::Ephemerals {
+            count: 1,
+            owners: vec![owner(1)],
+            more_owners: 0,
+        },
+        Warning::Ephemerals {
+            count: 9,
+            owners: vec![owner(5)],
+            more_owners: 2,
+        },
+        Warning::Unreadable { count: 2 },
+        Warning::ConsoleAccess,
+        Warning::InvalidJson,
+        Warning::TtlSupport,
+        Warning::NeedsApproval,
+    ]
+}

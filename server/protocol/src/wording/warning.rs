@@ -1,0 +1,229 @@
+//! The risks of plans. The site emphasises the first sentence of each.
+
+use super::Wording;
+use super::values::Verbatim;
+use crate::LockKind;
+use crate::action::{
+    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
+    Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
+};
+
+impl Wording for Warning {
+    fn sentence(&self) -> String {
+        match self {
+            Self::OldHolderNotTold { kind, reaction }
+            | Self::OldHolderFenced { kind, reaction }
+            | Self::OldHolderUnknown { kind, reaction } => old_holder(*kind, reaction),
+            Self::NoUndo { change } => no_undo(*change).into(),
+            Self::PersistentHolder => "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
+                 Read its data first.".into(),
+            Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
+                 although the declared recipe says that it holds.".into(),
+            Self::HolderUnchecked { pending } => holder_unchecked(*pending).into(),
+            Self::Cure { blockage } => blockage.sentence(),
+            Self::CureFirst { znode } => format!(
+                "This lock is blocked for a known reason, so its supposed holder may not hold it. Cure it first, with {}.",
+                znode.name()
+            ),
+            Self::LeftAlone { count } => format!("{count} of its locks are not released. The reasons are listed."),
+            Self::AskedBefore { at } => format!("The holder was already asked at {at}, and still has the lock."),
+            Self::ListenerUnknown { missing } => listener_unknown(*missing),
+            Self::WorkedOnTwice { disconnected } => worked_on_twice(*disconnected).into(),
+            Self::OldConsumer { library, position } => old_consumer(*library, *position).into(),
+            Self::AgeResets => "The new znode has a new number and creation time, so the item's age starts again.".into(),
+            Self::PriorityChanges { priority, first } => format!(
+                "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
+                first.name()
+            ),
+            Self::TimeChanges { time, first } => format!("The item's time becomes {time}, right before that of {}.", first.name()),
+            Self::NumberAgain => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
+                 the same name.".into(),
+            Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
+            Self::LockPathUnknown => "If this queue was built with a lock path that the console does not see, a consumer may be \
+                 processing the item, and it is processed twice.".into(),
+            Self::IsConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
+            Self::IsConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
+            Self::HandledAgain { reason } => format!(
+                "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
+                reason.text()
+            ),
+            Self::Protection { protection } => protection.sentence(),
+            Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
+            Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
+            Self::Ephemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),
+            Self::Unreadable { count } => format!(
+                "The console may not read {count} of these znodes. It cannot list their descendants, so ACLs there stay as they are."
+            ),
+            Self::ConsoleAccess => "The console can lose access. It needs an entry that lets its own user read and administer.".into(),
+            Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
+            Self::TtlSupport => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
+            Self::NeedsApproval => "Some of these znodes need the approval of another person, which is only possible for single \
+                 actions. Leave them out, or act on them one by one.".into(),
+        }
+    }
+}
+
+impl Wording for Blockage {
+    fn sentence(&self) -> String {
+        match self {
+            Self::WedgedSemaphore { lease } => format!(
+                "{} is pending, and there are more leases than the semaphore allows. No client can acquire until one of them is \
+                 deleted. Delete this one first; you may have to delete another one afterwards.",
+                lease.name()
+            ),
+            Self::WatchesLater { reader, writer } => format!(
+                "{} watches {}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader \
+                 looks like the holder, but no client holds the lock.",
+                reader.name(),
+                writer.name()
+            ),
+        }
+    }
+}
+
+impl Wording for Protection {
+    fn sentence(&self) -> String {
+        match self {
+            Self::OtherSystem { description } => description.text().to_owned(),
+            Self::ContainsOtherSystem { path, description } => {
+                format!("It contains `{}`. {}", path.text(), description.text())
+            }
+            Self::LikelyMember { owner } => format!(
+                "`{}` only looks like a {}, and its clients may fail if a member changes.",
+                owner.path.text(),
+                owner.kind.noun()
+            ),
+            Self::ContainsLikelyInUse { directory } => format!(
+                "It contains `{}`, which looks like a {} in use.",
+                directory.path.text(),
+                directory.kind.noun()
+            ),
+            Self::LikelyQueue { queue } => format!(
+                "`{}` only looks like a queue: other programs create the same layout, and may react differently if an item moves.",
+                queue.text()
+            ),
+        }
+    }
+}
+
+impl RecipeDirectory {
+    pub(super) fn phrase(&self) -> String {
+        format!("the {} `{}`", self.kind.noun(), self.path.text())
+    }
+}
+
+impl DirectoryKind {
+    fn noun(self) -> &'static str {
+        match self {
+            Self::Lock => "lock",
+            Self::Group => "group",
+            Self::Queue => "queue",
+        }
+    }
+}
+
+fn old_holder(kind: LockKind, reaction: &Verbatim) -> String {
+    let risk = match kind {
+        LockKind::Semaphore => "More clients than allowed may work at the same time.",
+        LockKind::Election => "Two leaders may be active at the same time.",
+        _ => "Two clients may work at the same time.",
+    };
+
+    let reaction = reaction.text();
+    format!("{risk} {reaction} If that can do harm, stop its process first.")
+}
+
+fn no_undo(change: IrreversibleChange) -> &'static str {
+    match change {
+        IrreversibleChange::Cure => "This cannot be undone.",
+        IrreversibleChange::Release => {
+            "This cannot be undone. The old holder would have to queue again."
+        }
+        IrreversibleChange::GiveBack => {
+            "This cannot be undone: a claim belongs to the session that created it."
+        }
+        IrreversibleChange::DeleteInsideLock => {
+            "This cannot be undone: the console does not restore znodes inside a lock."
+        }
+    }
+}
+
+fn holder_unchecked(is_pending: bool) -> &'static str {
+    if is_pending {
+        "The console could not check yet that this client really holds the lock. Plan again to repeat the check."
+    } else {
+        "The console could not check that this client really holds the lock. It is disconnected, or a ZooKeeper server does not \
+         report its watches; the Sessions page shows which. If in doubt, look at the client's log."
+    }
+}
+
+fn listener_unknown(missing: MissingWatches) -> String {
+    let (yet, cause) = match missing {
+        MissingWatches::NoReport => ("", "the servers do not report their watches"),
+        MissingWatches::JustAcquired => (" yet", "it has just acquired the lock"),
+        MissingWatches::SessionNotReported => ("", "no server reported its watches"),
+    };
+
+    format!(
+        "The console cannot tell{yet} whether the program listens for the request, because {cause}. If it does not listen, \
+         nothing happens."
+    )
+}
+
+fn worked_on_twice(is_disconnected: bool) -> &'static str {
+    if is_disconnected {
+        "The consumer has lost its connection but may still run. If it continues with the item, the item is processed twice."
+    } else {
+        "The consumer is not notified and continues with the item while another one takes it, so the item is processed twice."
+    }
+}
+
+fn old_consumer(library: ConsumerLibrary, position: ReturnPosition) -> &'static str {
+    match (library, position) {
+        (ConsumerLibrary::Kazoo, ReturnPosition::Same) => {
+            "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once \
+             another one has taken the item, and its `get()` returns the same item again and again until it releases it."
+        }
+        (ConsumerLibrary::Kazoo, ReturnPosition::Tail) => {
+            "In the old kazoo consumer, `consume()` raises NoNodeError, and its `get()` returns the old item again and again \
+             until it releases it."
+        }
+        (ConsumerLibrary::Curator, _) => {
+            "The old Curator consumer notices nothing. Both consumers finish without an error, and a running consumer looks for \
+             items again only when the queue's children change."
+        }
+    }
+}
+
+fn in_flight_invisible(is_declared: bool) -> &'static str {
+    if is_declared {
+        "The console cannot tell whether a consumer is already processing the item. If one is, the item is processed twice."
+    } else {
+        "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
+    }
+}
+
+fn contains_recipes(named: &[RecipeDirectory], more: u32, change: SubtreeChange) -> String {
+    let directories = list(named.iter().map(RecipeDirectory::phrase), more);
+    let risk = match change {
+        SubtreeChange::Delete => "Their clients may fail without them.",
+        SubtreeChange::SetAcl => "Their clients fail unless the new ACL gives them access.",
+    };
+    format!("It contains {directories}. {risk}")
+}
+
+fn ephemerals(count: u32, owners: &[EphemeralOwner], more_owners: u32) -> String {
+    let share = |owner: &EphemeralOwner| format!("session {} owns {}", owner.session, owner.count);
+    let shares = list(owners.iter().map(share), more_owners);
+    format!(
+        "{count} of them are ephemeral and cannot be restored, and their clients may still need them: {shares}."
+    )
+}
+
+fn list(named: impl Iterator<Item = String>, more: u32) -> String {
+    let named = named.collect::<Vec<_>>().join(", ");
+    match more {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}
