@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use leptos::html::{Div, ElementType};
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
+use wasm_bindgen::{JsCast, JsValue};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::{Element, Event, EventTarget, HtmlElement, KeyboardEvent};
 
 pub(crate) fn find_element(selector: &str) -> Option<Element> {
@@ -100,6 +101,14 @@ pub(crate) fn scoped_interval(run: impl Fn() + 'static, interval: Duration) {
     if let Ok(timer) = set_interval_with_handle(run, interval) {
         on_cleanup(move || timer.clear());
     }
+}
+
+pub(crate) async fn sleep(delay: Duration) {
+    let timer = js_sys::Promise::new(&mut |resolve, _| {
+        set_timeout(move || _ = resolve.call0(&JsValue::NULL), delay);
+    });
+
+    let _ = JsFuture::from(timer).await;
 }
 
 /// Combines all calls within a quarter of a second into one at its end.

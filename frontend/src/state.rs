@@ -3,6 +3,7 @@
 mod bulk;
 mod clock;
 mod cluster;
+mod fetch;
 mod history;
 mod permissions;
 mod reviews;
@@ -15,6 +16,7 @@ mod user;
 pub(crate) use self::bulk::*;
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;
+pub(crate) use self::fetch::*;
 pub(crate) use self::history::*;
 pub(crate) use self::permissions::*;
 pub(crate) use self::reviews::*;

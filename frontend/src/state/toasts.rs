@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
 
 use crate::api::ApiError;
 use crate::format::Level;
@@ -37,6 +38,33 @@ impl Toasts {
 
     pub(crate) fn show_error(self, error: &ApiError) {
         self.show(Level::Warn, error.message(), None);
+    }
+
+    /// Runs a command that has no form, and shows its error. It goes on when the user leaves the page.
+    pub(crate) fn run(self, command: impl Future<Output = Result<(), ApiError>> + 'static) {
+        spawn_local(async move {
+            if let Err(error) = command.await {
+                self.show_error(&error);
+            }
+        });
+    }
+
+    /// Like [`Toasts::run`], but sets `is_running` meanwhile, and does nothing if it is already set.
+    pub(crate) fn run_exclusive(
+        self,
+        is_running: RwSignal<bool>,
+        command: impl Future<Output = Result<(), ApiError>> + 'static,
+    ) {
+        if is_running.get_untracked() {
+            return;
+        }
+
+        is_running.set(true);
+        self.run(async move {
+            let result = command.await;
+            is_running.try_set(false);
+            result
+        });
     }
 
     /// Returns the ID for [`Toasts::dismiss`].

@@ -1,0 +1,211 @@
+//! Loads data over HTTP. Each response is kept with the key that it was requested for.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use leptos::prelude::*;
+
+use crate::api::ApiError;
+use crate::browser::scoped_interval;
+
+/// The state of a [`Fetch`] for its current key.
+pub(crate) enum Load<'a, T> {
+    /// There is no response yet, or no key.
+    Pending,
+    Failed(&'a ApiError),
+    Ready(&'a T),
+}
+
+/// Data from the HTTP API. All methods that read it are reactive.
+pub(crate) struct Fetch<T: 'static> {
+    requests: Requests,
+    /// The last successful response, of any key.
+    value: RwSignal<Option<T>>,
+}
+
+impl<T> Clone for Fetch<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T> Copy for Fetch<T> {}
+
+/// Calls `fetch` for each new key, until the calling component is removed. Nothing is loaded while the key is `None`.
+///
+/// A new key abandons the running request. A signal that `fetch` reads before it returns its future acts like
+/// [`Fetch::refetch`] instead. To debounce a key, start the future with [`crate::browser::sleep`].
+pub(crate) fn use_fetch<K, T, F>(
+    key: impl Fn() -> Option<K> + Send + Sync + 'static,
+    fetch: impl Fn(K) -> F + 'static,
+) -> Fetch<T>
+where
+    K: Clone + PartialEq + Send + Sync + 'static,
+    T: Send + Sync + 'static,
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    let key = Memo::new(move |_| key());
+    let value = RwSignal::new(None);
+
+    let start = move || -> Option<Request> {
+        let response = fetch(untrack(|| key.get())?);
+        Some(Box::pin(async move {
+            value.try_set(Some(response.await?));
+            Ok(())
+        }))
+    };
+
+    let requests = Requests::new(Box::new(move || key.with(|_| ())), Box::new(start));
+    Fetch { requests, value }
+}
+
+impl<T: Send + Sync + 'static> Fetch<T> {
+    /// Reads the last response for the current key.
+    pub(crate) fn with<U>(self, read: impl FnOnce(Load<'_, T>) -> U) -> U {
+        let outcome = self.requests.outcome();
+        let value = self.value.read();
+
+        read(match (&outcome, &*value) {
+            (Some(Err(error)), _) => Load::Failed(error),
+            (Some(Ok(())), Some(value)) => Load::Ready(value),
+            _ => Load::Pending,
+        })
+    }
+
+    /// `None` unless the last request for the current key succeeded.
+    pub(crate) fn value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
+        self.with(|load| match load {
+            Load::Ready(value) => Some(read(value)),
+            Load::Pending | Load::Failed(_) => None,
+        })
+    }
+
+    /// Like [`Self::value`], but keeps what was shown last while a new key is loading, and after a failure.
+    pub(crate) fn last_value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
+        self.value.read().as_ref().map(read)
+    }
+
+    /// Why the last request for the current key failed.
+    pub(crate) fn error(self) -> Option<ApiError> {
+        self.requests.outcome()?.err()
+    }
+
+    /// Like [`Self::error`], but keeps the error while a new key is loading. For keys that move with the clock.
+    pub(crate) fn last_error(self) -> Option<ApiError> {
+        self.requests.last_outcome.get()?.1.err()
+    }
+
+    /// Whether a request is running, also for a key that already has a response.
+    pub(crate) fn is_running(self) -> bool {
+        self.requests.is_running.get()
+    }
+
+    /// Loads the current key again, after the running request. The last response stays until then. Does nothing if the
+    /// component was removed.
+    pub(crate) fn refetch(self) {
+        self.requests.resource.refetch();
+    }
+
+    /// Refetches periodically while `is_needed` says so, unless the tab is hidden or a request is running.
+    pub(crate) fn refresh_every(self, interval: Duration, is_needed: impl Fn() -> bool + 'static) {
+        let refresh = move || {
+            if !document().hidden() && untrack(|| !self.is_running() && is_needed()) {
+                self.refetch();
+            }
+        };
+
+        scoped_interval(refresh, interval);
+    }
+}
+
+/// Stores its value when it succeeds.
+type Request = Pin<Box<dyn Future<Output = Outcome>>>;
+type Outcome = Result<(), ApiError>;
+
+/// The part of a [`Fetch`] that is not generic, to keep the program small.
+#[derive(Clone, Copy)]
+struct Requests {
+    resource: LocalResource<()>,
+    /// Stands for the key: it increases whenever the key changes.
+    key_number: Memo<u32>,
+    /// The outcome of the last finished request, with the number of its key.
+    last_outcome: RwSignal<Option<(u32, Outcome)>>,
+    is_running: RwSignal<bool>,
+}
+
+impl Requests {
+    fn new(
+        track_key: Box<dyn Fn() + Send + Sync>,
+        start: Box<dyn Fn() -> Option<Request>>,
+    ) -> Self {
+        let last_outcome = RwSignal::new(None);
+        let is_running = RwSignal::new(false);
+
+        let key_number = Memo::new(move |before: Option<&u32>| {
+            track_key();
+            before.map_or(0, |number| number.wrapping_add(1))
+        });
+
+        // A resource finishes its running future before it starts the next one (`spawn_derived` in reactive_graph 0.2).
+        // Wake that future when the key changes, so that it gives up and a slow request does not delay the new key.
+        let waker = StoredValue::new(None::<Waker>);
+        Effect::new(move || {
+            key_number.get();
+            if let Some(waker) = waker.get_value() {
+                waker.wake();
+            }
+        });
+
+        let resource = LocalResource::new(move || {
+            let number = key_number.get();
+            let request = start();
+
+            async move {
+                let Some(request) = request else { return };
+
+                is_running.try_set(true);
+                let is_wanted = move || key_number.try_get() == Some(number);
+                if let Some(outcome) = run_while(request, is_wanted, waker).await {
+                    last_outcome.try_set(Some((number, outcome)));
+                }
+                is_running.try_set(false);
+            }
+        });
+
+        Self {
+            resource,
+            key_number,
+            last_outcome,
+            is_running,
+        }
+    }
+
+    /// `None` until a request for the current key has finished. Reactive.
+    fn outcome(self) -> Option<Outcome> {
+        let current = self.key_number.get();
+        let (number, outcome) = self.last_outcome.get()?;
+        (number == current).then_some(outcome)
+    }
+}
+
+/// Drops the request as soon as it is polled and no longer wanted. Leaves the waker of the task in `waker`.
+async fn run_while(
+    mut request: Request,
+    is_wanted: impl Fn() -> bool,
+    waker: StoredValue<Option<Waker>>,
+) -> Option<Outcome> {
+    // Without `untrack`, the resource would count as having seen the new key, and would not load it.
+    poll_fn(|context| {
+        untrack(|| {
+            if !is_wanted() {
+                return Poll::Ready(None);
+            }
+
+            waker.try_set_value(Some(context.waker().clone()));
+            request.as_mut().poll(context).map(Some)
+        })
+    })
+    .await
+}
