@@ -10,7 +10,6 @@ mod top_bar;
 mod user_menu;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
@@ -26,8 +25,8 @@ use crate::components::{
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
-    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews,
-    Stream, Toasts, theme,
+    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, Fetch, History, Permissions,
+    Reviews, Stream, Toasts, theme, use_fetch,
 };
 use crate::{api, pages, text};
 
@@ -106,8 +105,8 @@ fn App() -> impl IntoView {
     provide_context(cluster);
     shortcuts::listen(router, history, shortcuts_open, theme);
 
-    let error = RwSignal::new(None::<String>);
-    connect_or_redirect(router, stream, error);
+    let known_clusters = fetch_clusters(router, stream);
+    connect_or_redirect(router, stream, known_clusters);
     update_document_title(router);
     notify_version_change(stream);
     Effect::new(move || {
@@ -122,7 +121,6 @@ fn App() -> impl IntoView {
         route.map(|route| (route.cluster, route.page.list_page()))
     });
 
-    let known_clusters = fetch_clusters_on_failure(stream);
     let unknown_cluster = Memo::new(move |_| {
         let cluster_name = cluster_name.get();
         let known = stream
@@ -130,7 +128,7 @@ fn App() -> impl IntoView {
             .read()
             .as_ref()
             .map(|server| server.clusters.clone());
-        let known = known.or_else(|| known_clusters.get())?;
+        let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
 
         (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
             format!(
@@ -143,8 +141,8 @@ fn App() -> impl IntoView {
     let content = move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => error_state("Cluster not found", message),
         (None, Some((_, page))) => page_view(&page),
-        (None, None) => match error.get() {
-            Some(message) => error_state("Could not load the clusters", message),
+        (None, None) => match known_clusters.error() {
+            Some(error) => error_state("Could not load the clusters", error.message()),
             None if is_at("/") => skeleton(8),
             None => empty_state(
                 Icon::SEARCH,
@@ -217,7 +215,7 @@ fn page_view(page: &Page) -> AnyView {
     }
 }
 
-fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<Option<String>>) {
+fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<String>>) {
     Effect::new(move || {
         let cluster = router.cluster();
         if !cluster.is_empty() {
@@ -225,36 +223,23 @@ fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<O
         }
     });
 
-    if router.route_untracked().is_none() {
-        spawn_local(async move {
-            match api::clusters().await {
-                Ok(names) => {
-                    if let Some(first) = names.first().filter(|_| is_at("/")) {
-                        router.replace(Route::new(first, Page::Overview));
-                    }
-                }
-                Err(error) => error_message.set(Some(error.message())),
-            }
-        });
-    }
-}
-
-/// Fetches the clusters when the stream cannot be opened, because it never opens for an unknown cluster.
-fn fetch_clusters_on_failure(stream: Stream) -> RwSignal<Option<Vec<String>>> {
-    let clusters = RwSignal::new(None);
     Effect::new(move || {
-        if stream.connection.get() == ConnectionState::Lost
-            && stream.server.with_untracked(Option::is_none)
-        {
-            spawn_local(async move {
-                if let Ok(names) = api::clusters().await {
-                    clusters.set(Some(names));
-                }
-            });
+        let first = clusters.value(|names| names.first().cloned()).flatten();
+        if let Some(first) = first.filter(|_| is_at("/")) {
+            router.replace(Route::new(&first, Page::Overview));
         }
     });
+}
 
-    clusters
+/// The stream names the clusters, but it cannot be opened without a cluster in the URL, or for an unknown one.
+fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<String>> {
+    let is_needed = move || {
+        let has_never_opened =
+            stream.connection.get() == ConnectionState::Lost && stream.server.with(Option::is_none);
+        has_never_opened || router.route().is_none()
+    };
+
+    use_fetch(move || is_needed().then_some(()), |()| api::clusters())
 }
 
 /// Asks the user to reload after the server was updated.

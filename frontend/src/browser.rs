@@ -1,4 +1,4 @@
-//! Helpers for the focus, events, timers and responses.
+//! Helpers for the focus, events and timers.
 
 use std::time::Duration;
 
@@ -125,27 +125,5 @@ pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
             is_scheduled.set_value(true);
             set_timeout(run_if_mounted, Duration::from_millis(250));
         }
-    }
-}
-
-/// Sets a signal from responses that can arrive out of order. An older one never replaces a newer one.
-pub(crate) fn latest_response<T: Send + Sync + 'static, R: Future<Output = T> + 'static>(
-    signal: RwSignal<T>,
-) -> impl Fn(R) {
-    let last_sent = StoredValue::new(0_u64);
-    let last_shown = StoredValue::new(0);
-    move |request| {
-        let number = last_sent.get_value() + 1;
-        last_sent.set_value(number);
-        wasm_bindgen_futures::spawn_local(async move {
-            let response = request.await;
-            if last_shown
-                .try_get_value()
-                .is_some_and(|shown| shown < number)
-            {
-                last_shown.set_value(number);
-                signal.set(response);
-            }
-        });
     }
 }

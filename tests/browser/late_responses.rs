@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users,
+    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users, wait_for_rows,
 };
 
 /// Runs `trigger`, and holds back the first response whose URL contains `url`.
@@ -37,6 +37,39 @@ async fn hold_response(browser: &Browser, url: &str, trigger: impl Future<Output
 async fn deliver_response(browser: &Browser) {
     browser.script("window.deliver()").await;
     short_pause().await;
+}
+
+#[tokio::test]
+async fn late_answer_for_an_old_key_is_never_shown() {
+    const RECORD_PATHS: &str = "window.shown = new Set();
+        new MutationObserver(() => {
+            for (const row of document.querySelectorAll('[data-testid=search-row]')) shown.add(row.dataset.path);
+        }).observe(document.body, { childList: true, subtree: true, attributes: true })";
+
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+
+    for path in ["/ant", "/bee", "/cat"] {
+        zookeeper::put(&client, path, b"").await;
+    }
+    fixture.console.wait_for_znode("/cat").await;
+    open_screen(&browser, &fixture.console, "search").await;
+    browser.script(RECORD_PATHS).await;
+
+    // The new query does not wait for the answer to the old one.
+    hold_response(&browser, "q=ant", browser.fill("filter", "ant")).await;
+    browser.fill("filter", "bee").await;
+    wait_for_rows(&browser, "search", &["/bee"]).await;
+
+    // The page has had the late answer by the time that it shows the next one.
+    browser.script("window.deliver()").await;
+    browser.fill("filter", "cat").await;
+    wait_for_rows(&browser, "search", &["/cat"]).await;
+
+    let shown: Vec<String> = browser.script_as("return [...window.shown]").await;
+    assert_eq!(shown, ["/bee", "/cat"]);
+    browser.close().await;
 }
 
 #[tokio::test]

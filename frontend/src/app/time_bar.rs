@@ -109,11 +109,9 @@ fn scrubber(
     let position = move || history.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
         let axis = history.axis();
-        let total = history
-            .map
-            .with(|map| map.as_ref().map(|map| total_shape(&map.total)));
+        let total = history.with_map(|map| total_shape(&map.total));
 
-        let incidents = history.incidents.with(|incidents| {
+        let incidents = history.with_incidents(|incidents| {
             let sides = |incident: &Incident| {
                 let start = axis.position(incident.since);
                 (
@@ -185,7 +183,7 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
         incident.since <= at && incident.until.is_none_or(|until| at < until)
     };
 
-    let incident = history.incidents.with(|incidents| {
+    let incident = history.with_incidents(|incidents| {
         incidents
             .iter()
             .filter(is_current)

@@ -435,7 +435,7 @@ fn GlobalSearch() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let no_results = move || match znodes.error.get() {
         Some(error) => error,
-        None if znodes.is_running.get() => "Searching…".to_owned(),
+        None if znodes.is_running() => "Searching…".to_owned(),
         None if cluster.has_evidence.get() => "No results".to_owned(),
         None => text::NO_EVIDENCE_NOTE.to_owned(),
     };

@@ -1,11 +1,9 @@
 //! The user menu.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
 
-use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
 use crate::components::{
@@ -13,7 +11,7 @@ use crate::components::{
 };
 use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
-use crate::state::{CurrentUser, Toasts};
+use crate::state::{CurrentUser, Fetch, Load, Toasts, use_fetch};
 use crate::{api, text};
 
 #[component]
@@ -109,11 +107,10 @@ fn menu_panel(
     let disabled_reason = freeze_disabled_reason(!frozen);
 
     let press_sign_out = move |_| {
-        spawn_local(async move {
-            match api::sign_out().await {
-                Ok(()) => drop(window().location().replace(&sign_in_url(None))),
-                Err(error) => toasts.show_error(&error),
-            }
+        toasts.run(async move {
+            api::sign_out().await?;
+            let _ = window().location().replace(&sign_in_url(None));
+            Ok(())
         });
     };
 
@@ -197,7 +194,7 @@ fn step_up_dialog(step_up_open: RwSignal<bool>) -> AnyView {
 
 #[derive(Clone, Copy)]
 struct UserSessions {
-    sessions: RwSignal<Option<Result<Vec<SignInSession>, ApiError>>>,
+    sessions: Fetch<Vec<SignInSession>>,
     working: RwSignal<bool>,
     toasts: Toasts,
 }
@@ -206,17 +203,16 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
     let close = move || open.set(false);
     let toasts = expect_context::<Toasts>();
     let user_sessions = UserSessions {
-        sessions: RwSignal::default(),
+        sessions: use_fetch(|| Some(()), |()| api::sign_ins()),
         working: RwSignal::default(),
         toasts,
     };
-    user_sessions.refresh();
 
     let list = move || {
-        user_sessions.sessions.with(|sessions| match sessions {
-            None => skeleton(2),
-            Some(Err(error)) => error_message(&error.message()).into_any(),
-            Some(Ok(sessions)) => {
+        user_sessions.sessions.with(|load| match load {
+            Load::Pending => skeleton(2),
+            Load::Failed(error) => error_message(&error.message()).into_any(),
+            Load::Ready(sessions) => {
                 let rows: Vec<_> = sessions
                     .iter()
                     .map(|session| row(session, user_sessions))
@@ -227,9 +223,9 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
     };
 
     let others = move || {
-        let sessions = user_sessions.sessions.read();
-        let has_others =
-            matches!(&*sessions, Some(Ok(all)) if all.iter().any(|session| !session.current));
+        let has_others = user_sessions
+            .sessions
+            .value(|all| all.iter().any(|session| !session.current))?;
         has_others
             .then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
     };
@@ -243,37 +239,16 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
 }
 
 impl UserSessions {
-    fn refresh(self) {
-        spawn_local(async move {
-            let sessions = api::sign_ins().await;
-            let _ = self.working.try_set(false);
-            let _ = self.sessions.try_set(Some(sessions));
-        });
-    }
-
     /// `None` ends all other sessions.
     fn end(self, id: Option<String>) {
-        if self.working.get_untracked() {
-            return;
-        }
-
-        self.working.set(true);
-        spawn_local(async move {
-            let result = match &id {
-                Some(id) => api::end_sign_in(id).await,
-                None => api::end_other_sign_ins().await,
-            };
-            let ended = if id.is_some() {
-                "Session ended."
-            } else {
-                "All other sessions ended."
+        self.toasts.run_exclusive(self.working, async move {
+            let (result, message) = match &id {
+                Some(id) => (api::end_sign_in(id).await, "Session ended."),
+                None => (api::end_other_sign_ins().await, "All other sessions ended."),
             };
 
-            match result {
-                Ok(()) => self.toasts.show_success(ended),
-                Err(error) => self.toasts.show_error(&error),
-            }
-            self.refresh();
+            self.sessions.refetch();
+            result.map(|()| self.toasts.show_success(message))
         });
     }
 }

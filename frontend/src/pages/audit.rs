@@ -4,11 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::api::{AuditEntry, AuditPage};
 
-use crate::api::ApiError;
-use crate::browser::scoped_interval;
 use crate::components::{
     FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
     local_seconds, path_text, segmented_control, skeleton,
@@ -17,7 +14,7 @@ use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
 use crate::pages::list::{Column, cells, column_titles, grid, row_attributes, split_page};
 use crate::router::{Page, Router, encode};
-use crate::state::Stream;
+use crate::state::{Stream, use_fetch};
 use crate::{api, text};
 
 const PAGE_SIZE: u32 = 200;
@@ -62,60 +59,54 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     }),
 ];
 
+/// The pages that were loaded so far.
 #[derive(Clone, Debug, Default)]
 struct AuditLog {
     entries: Vec<AuditEntry>,
-    /// The query that returned these entries.
-    filters: String,
+    /// The query that returned these entries. `None` until the first response.
+    filters: Option<String>,
     /// The cursor for older entries.
     next: Option<u64>,
-    ready: bool,
-    loading_older: bool,
-    error: Option<String>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum PageKind {
-    Initial,
-    Newest,
-    Older,
+#[derive(Clone, PartialEq)]
+enum Content {
+    Loading,
+    Failed(String),
+    Empty,
+    Rows,
 }
 
 impl AuditLog {
-    fn merge_page(&mut self, kind: PageKind, response: Result<AuditPage, ApiError>) {
-        // A filter change discards the pending request for older entries, so the first page resets the flag, too.
-        self.loading_older &= kind == PageKind::Newest;
-        self.error = response.as_ref().err().map(ApiError::message);
+    /// Keeps the known entries that are older than the page, unless the filters have changed.
+    fn merge_newest(&mut self, filters: String, page: &AuditPage) {
+        let is_same_query = self.filters.as_ref() == Some(&filters);
+        let is_older = |entry: &AuditEntry| {
+            let is_replaced = |newer: &AuditEntry| newer.audit_id == entry.audit_id;
+            page.next.is_some_and(|next| entry.seq < next) && !page.items.iter().any(is_replaced)
+        };
 
-        let Ok(page) = response else { return };
+        self.entries
+            .retain(|entry| is_same_query && is_older(entry));
+        if self.entries.is_empty() {
+            self.next = page.next;
+        }
 
-        self.ready = true;
-        match (kind, page.next) {
-            (PageKind::Older, next) => {
-                self.entries.extend(page.items);
-                self.next = next;
-            }
-            (PageKind::Newest, Some(next)) => {
-                let older = std::mem::take(&mut self.entries)
-                    .into_iter()
-                    .filter(|entry| {
-                        entry.seq < next
-                            && !page
-                                .items
-                                .iter()
-                                .any(|newer| newer.audit_id == entry.audit_id)
-                    });
+        self.entries.splice(..0, page.items.iter().cloned());
+        self.filters = Some(filters);
+    }
 
-                let older: Vec<_> = older.collect();
-                // No known entries are left. Continue with the next older page.
-                self.next = if older.is_empty() {
-                    Some(next)
-                } else {
-                    self.next
-                };
-                self.entries = page.items.into_iter().chain(older).collect();
-            }
-            (_, next) => (self.entries, self.next) = (page.items, next),
+    fn append_older(&mut self, page: &AuditPage) {
+        self.entries.extend(page.items.iter().cloned());
+        self.next = page.next;
+    }
+
+    fn content(&self, error: Option<String>) -> Content {
+        match error {
+            _ if !self.entries.is_empty() => Content::Rows,
+            Some(error) => Content::Failed(error),
+            None if self.filters.is_some() => Content::Empty,
+            None => Content::Loading,
         }
     }
 
@@ -123,6 +114,39 @@ impl AuditLog {
         let at = self.entries.partition_point(|entry| entry.seq > seq);
         self.entries.get(at).filter(|entry| entry.seq == seq)
     }
+}
+
+/// Loads the newest entries into `log` periodically, and older ones while the user is near the end of the list. Returns
+/// why that fails.
+fn follow_log(
+    log: RwSignal<AuditLog>,
+    filters: Memo<String>,
+    is_near_end: Memo<bool>,
+) -> Memo<Option<String>> {
+    let load = |(filters, after): (String, Option<u64>)| async move {
+        api::audit(&filters, after, PAGE_SIZE).await
+    };
+
+    let newest = use_fetch(move || Some((filters.get(), None)), load);
+    newest.refresh_every(REFRESH_INTERVAL, || true);
+    Effect::new(move || {
+        newest.value(|page| log.write().merge_newest(filters.get_untracked(), page));
+    });
+
+    let older_page = move || {
+        let filters = filters.get();
+        let log = log.read();
+        let is_needed = is_near_end.get() && log.filters.as_ref() == Some(&filters);
+        (is_needed && log.next.is_some()).then(|| (filters, log.next))
+    };
+
+    let older = use_fetch(older_page, load);
+    older.refresh_every(REFRESH_INTERVAL, move || older.error().is_some());
+    Effect::new(move || {
+        older.value(|page| log.write().append_older(page));
+    });
+
+    Memo::new(move |_| Some(newest.error().or(older.error())?.message()))
 }
 
 #[component]
@@ -135,46 +159,6 @@ pub(crate) fn Audit() -> impl IntoView {
     let filters = Memo::new(move |_| query_filters(router));
     let log = RwSignal::new(AuditLog::default());
 
-    let load = move |kind: PageKind| {
-        let filter = filters.get_untracked();
-        let after = (kind == PageKind::Older)
-            .then(|| log.read_untracked().next)
-            .flatten();
-
-        spawn_local(async move {
-            let response = api::audit(&filter, after, PAGE_SIZE).await;
-            // Ignore responses for other filters.
-            if filters.try_get_untracked().as_ref() == Some(&filter) {
-                let _ = log.try_update(|log| {
-                    // Another response has moved the cursor.
-                    if kind == PageKind::Older && after != log.next {
-                        log.loading_older = false;
-                        return;
-                    }
-                    log.merge_page(kind, response);
-                    log.filters = filter;
-                });
-            }
-        });
-    };
-
-    Effect::new(move || {
-        filters.track();
-        load(PageKind::Initial);
-    });
-
-    let refresh = move || {
-        if !document().hidden() {
-            load(if log.read_untracked().ready {
-                PageKind::Newest
-            } else {
-                PageKind::Initial
-            });
-        }
-    };
-
-    scoped_interval(refresh, REFRESH_INTERVAL);
-
     let keys = Memo::new(move |_| {
         log.read()
             .entries
@@ -186,14 +170,8 @@ pub(crate) fn Audit() -> impl IntoView {
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    Effect::new(move || {
-        let near_end = handle.range.get().end + 50 > count.get();
-        let more = log.with(|log| log.next.is_some() && !log.loading_older && log.error.is_none());
-        if near_end && more {
-            log.update(|log| log.loading_older = true);
-            load(PageKind::Older);
-        }
-    });
+    let is_near_end = Memo::new(move |_| handle.range.get().end + 50 > count.get());
+    let error = follow_log(log, filters, is_near_end);
 
     let server = expect_context::<Stream>().server.get_untracked();
     let has_several_clusters = server.is_some_and(|server| server.clusters.len() > 1);
@@ -204,32 +182,27 @@ pub(crate) fn Audit() -> impl IntoView {
     };
 
     let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
-    // Redraw the list only when this changes, not for each entry.
-    let state = Memo::new(move |_| {
-        log.with(|log| {
-            let is_empty = log.entries.is_empty();
-            (is_empty, log.ready, log.error.clone().filter(|_| is_empty))
-        })
-    });
 
-    let list = move || match state.get() {
-        (false, ..) => grid(handle, class, "Audit", column_titles(COLUMNS), ordered, row),
-        (true, _, Some(reason)) => error_state("Could not load the audit log", reason),
-        (true, false, None) => skeleton(12),
-        (true, true, None) if filters.with(String::is_empty) => empty_state(
+    // Redraw the list only when this changes, not for each entry.
+    let content = Memo::new(move |_| log.read().content(error.get()));
+    let list = move || match content.get() {
+        Content::Loading => skeleton(12),
+        Content::Failed(reason) => error_state("Could not load the audit log", reason),
+        Content::Empty if filters.with(String::is_empty) => empty_state(
             Icon::AUDIT,
             "No actions yet",
             "Actions appear here with their user, reason and result.",
         ),
-        (true, true, None) => empty_state(
+        Content::Empty => empty_state(
             Icon::SEARCH,
             "No results",
             "No entry matches these filters.",
         ),
+        Content::Rows => grid(handle, class, "Audit", column_titles(COLUMNS), ordered, row),
     };
 
-    let error = move || {
-        let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()))?;
+    let outdated = move || {
+        let reason = error.get().filter(|_| content.get() == Content::Rows)?;
         Some(
             view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
         )
@@ -245,7 +218,7 @@ pub(crate) fn Audit() -> impl IntoView {
                 {export_links(filters)}
             </header>
             {dynamic(list)}
-            {dynamic(error)}
+            {dynamic(outdated)}
         </section>
     };
     split_page(list.into_any(), selected, audit_entry_page)

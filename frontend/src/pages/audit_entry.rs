@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditSnapshot};
 use zooscope_protocol::{Action, Plan, ZnodePath};
 
-use crate::api::ApiError;
-use crate::browser::scoped_interval;
 use crate::components::{
     CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc,
     local_time, path_links, plan_details, prose, section, skeleton,
@@ -18,50 +15,32 @@ use crate::format::{Level, ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Reviews};
+use crate::state::{ClusterState, Reviews, use_fetch};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn audit_entry_page(id: String) -> AnyView {
-    let action = RwSignal::new(None::<Result<AuditAction, ApiError>>);
-    let entry_id = StoredValue::new(id.clone());
-    let load = move || {
-        spawn_local(async move {
-            let Some(id) = entry_id.try_get_value() else {
-                return;
-            };
-            let response = api::audit_action(&id).await;
-            let _ = action.try_set(Some(response));
-        });
-    };
+    let entry_id = id.clone();
+    let action = use_fetch(
+        move || Some(entry_id.clone()),
+        |id| async move { api::audit_action(&id).await },
+    );
+    action.refresh_every(REFRESH_INTERVAL, move || {
+        action.value(is_over) != Some(true)
+    });
 
-    load();
-    let refresh = move || {
-        let is_over = |action: &AuditAction| {
-            action
-                .lines
-                .iter()
-                .any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
-        };
-
-        if !action.with_untracked(|action| matches!(action, Some(Ok(action)) if is_over(action))) {
-            load();
-        }
-    };
-
-    scoped_interval(refresh, REFRESH_INTERVAL);
     let title = move || {
-        let title = text::entry_title(action.read().as_ref()?.as_ref().ok()?.lines.last()?);
+        let title = action.value(|action| action.lines.last().map(text::entry_title))??;
         Some(escape_invisible(&title))
     };
 
     // Redraw only if something has changed.
-    let current = Memo::new(move |_| action.get());
+    let current = Memo::new(move |_| action.value(AuditAction::clone).ok_or(action.error()));
     let body = move || match current.get() {
-        None => skeleton(8),
-        Some(Err(error)) => error_state("Could not load the audit entry", error.message()),
-        Some(Ok(action)) => entry_body(&action).into_any(),
+        Ok(action) => entry_body(&action).into_any(),
+        Err(Some(error)) => error_state("Could not load the audit entry", error.message()),
+        Err(None) => skeleton(8),
     };
 
     let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };
@@ -74,6 +53,13 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+fn is_over(action: &AuditAction) -> bool {
+    action
+        .lines
+        .iter()
+        .any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
 }
 
 fn entry_body(action: &AuditAction) -> impl IntoView + use<> {

@@ -2,7 +2,6 @@
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::history::{ContentionBy, ContentionRow};
 use zooscope_protocol::view::{Deadlock, Overview as Summary};
 use zooscope_protocol::{Lock, Timestamp};
@@ -16,7 +15,7 @@ use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_u
 use crate::pages::locks::holder_names;
 use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
-use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, utc_offset_minutes};
+use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, Toasts, utc_offset_minutes};
 use crate::timeline::{
     CHART_WIDTH, LEVEL_CLASSES, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
     level_bounds,
@@ -42,6 +41,7 @@ struct Cell {
 struct MapState {
     history: History,
     router: Router,
+    toasts: Toasts,
     /// The cell under the pointer or the focus. It is described below the map.
     cell: RwSignal<Option<Cell>>,
 }
@@ -58,22 +58,24 @@ impl MapState {
     }
 
     fn column_of(self, cell: &Cell) -> Option<usize> {
-        self.history.map.with(|map| {
-            let map = map
-                .as_ref()
-                .filter(|map| (map.from..map.to).contains(&cell.start))?;
-            Some(
-                map.from
-                    .millis_until(cell.start)
-                    .checked_div(map.column_ms)? as usize,
-            )
-        })
+        self.history.with_map(|map| {
+            let is_inside = (map.from..map.to).contains(&cell.start);
+            let column = map
+                .from
+                .millis_until(cell.start)
+                .checked_div(map.column_ms)?;
+            is_inside.then_some(column as usize)
+        })?
     }
 
+    /// Reactive.
     fn column_count(self) -> usize {
-        self.history
-            .map
-            .with_untracked(|map| map.as_ref().map_or(0, |map| map.total.len()))
+        self.history.with_map(|map| map.total.len()).unwrap_or(0)
+    }
+
+    /// Reactive.
+    fn last_column(self) -> usize {
+        self.column_count().saturating_sub(1)
     }
 
     /// Opens the moment of the selected cell in which the most clients waited.
@@ -87,7 +89,8 @@ impl MapState {
 
         let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
         let cluster = untrack(|| self.router.cluster());
-        spawn_local(async move {
+
+        self.toasts.run(async move {
             let waits = TimeRange {
                 from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS),
                 ..range
@@ -98,9 +101,11 @@ impl MapState {
                     .ok(),
                 false => None,
             };
+
             let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
             self.history
                 .open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
+            Ok(())
         });
     }
 }
@@ -111,6 +116,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let map = MapState {
         history,
         router,
+        toasts: expect_context(),
         cell: RwSignal::new(None),
     };
 
@@ -141,7 +147,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     };
 
     let error = move || {
-        history.error.get().map(|error| {
+        history.error().map(|error| {
             view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {error}</p> }
         })
     };
@@ -180,12 +186,9 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
             .collect(),
         ContentionBy::Client | ContentionBy::Session => Vec::new(),
     };
-    history.map.with(|map| {
-        for row in map
-            .iter()
-            .flat_map(|map| &map.rows)
-            .filter(|row| row.blocked_ms > 0)
-        {
+
+    history.with_map(|map| {
+        for row in map.rows.iter().filter(|row| row.blocked_ms > 0) {
             if names.len() < MAX_ROWS && !names.contains(&row.name) {
                 names.push(row.name.clone());
             }
@@ -196,9 +199,7 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
 }
 
 fn legend(history: History) -> Option<AnyView> {
-    let column_ms = history
-        .map
-        .with(|map| map.as_ref().map(|map| map.column_ms))?;
+    let column_ms = history.with_map(|map| map.column_ms)?;
     let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
     let labels = bounds.into_iter().chain(["more".to_owned()]);
     let entry = |(class, label): (&str, String)| legend_entry(class, &label);
@@ -249,9 +250,7 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
     let recorded = Memo::new(move |_| history.row(&row_name));
 
     let blocked = move || {
-        let is_complete = history
-            .map
-            .with(|map| map.as_ref().is_some_and(|map| map.left_out == 0));
+        let is_complete = history.with_map(|map| map.left_out) == Some(0);
         match recorded.read().as_ref() {
             Some(row) => format_duration_seconds(row.blocked_ms),
             None if is_complete => format_duration_seconds(0),
@@ -354,9 +353,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     });
 
     let shapes = move || {
-        let column_ms = history
-            .map
-            .with(|map| map.as_ref().map_or(1, |map| map.column_ms));
+        let column_ms = history.with_map(|map| map.column_ms).unwrap_or(1);
         recorded.with(|row| {
             row.as_ref()
                 .map(|row| heat_shapes(&row.columns, column_ms))
@@ -381,7 +378,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
 
     let gaps = move || gap_sides(history.axis(), &history.gaps());
     let select_at_pointer = move |event: &web_sys::MouseEvent| {
-        let count = map.column_count();
+        let count = untrack(|| map.column_count());
         if let Some(position) = pointer_position(element, event).filter(|_| count > 0) {
             let column = (position / CHART_WIDTH * count as f64) as usize;
             map.select(&name.read_value(), column.min(count - 1));
@@ -389,7 +386,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     };
 
     let handle_key = move |event: web_sys::KeyboardEvent| {
-        let last = map.column_count().saturating_sub(1);
+        let last = untrack(|| map.last_column());
         let current = column.get_untracked().unwrap_or(last);
         let select = |column: usize| map.select(&name.read_value(), column.min(last));
         match event.key().as_str() {
@@ -408,11 +405,9 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     };
 
     let focus = move |_| {
-        let column = untrack(|| map.column_of(&map.cell.get()?));
-        map.select(
-            &name.read_value(),
-            column.unwrap_or_else(|| map.column_count().saturating_sub(1)),
-        );
+        let selected = untrack(|| map.column_of(&map.cell.get()?));
+        let column = selected.unwrap_or_else(|| untrack(|| map.last_column()));
+        map.select(&name.read_value(), column);
     };
 
     let value_text = move || {
@@ -430,7 +425,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
             aria-label=label
             aria-description=text::MAP_KEYS
             aria-valuemin="0"
-            aria-valuemax=move || history.map.with(|map| map.as_ref().map_or(0, |map| map.total.len().saturating_sub(1))).to_string()
+            aria-valuemax=move || map.last_column().to_string()
             aria-valuenow=move || column.get().unwrap_or(0).to_string()
             aria-valuetext=value_text
             data-testid="map-row"

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::{FindingScope, Timestamp};
 
-use crate::browser::scoped_interval;
+use crate::api::ApiError;
 use crate::components::{
     Icon, absence_state, age, dynamic, error_state, keyed_rows, latest, level_of, level_word,
     local_and_utc, local_seconds, prose, skeleton, write_clipboard,
@@ -17,7 +16,7 @@ use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::pages::findings::scope_link;
 use crate::router::{MOMENT, Page, Route, Router};
-use crate::state::{Permissions, Toasts};
+use crate::state::{Fetch, Permissions, Toasts, use_fetch};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,136 +36,118 @@ const MUTES: [(u32, &str); 5] = [
 struct IncidentList {
     router: Router,
     toasts: Toasts,
-    /// The number of closed incidents to load.
-    limit: RwSignal<usize>,
-    loaded: RwSignal<Option<Vec<Incident>>>,
-    error: RwSignal<Option<String>>,
+    incidents: Fetch<Vec<Incident>>,
+}
+
+#[derive(Clone, PartialEq)]
+enum Content {
+    Loading,
+    Failed(String),
+    Empty,
+    Rows,
 }
 
 impl IncidentList {
-    fn load(self) {
-        // The page may have been closed in the meantime.
-        let Some(limit) = self.limit.try_get_untracked() else {
-            return;
-        };
+    /// The list stays while it is loaded again, and if that fails. Reactive.
+    fn with<T: Default>(self, read: impl FnOnce(&Vec<Incident>) -> T) -> T {
+        self.incidents.last_value(read).unwrap_or_default()
+    }
 
-        let cluster = untrack(|| self.router.cluster());
-        spawn_local(async move {
-            let open = api::incidents(&cluster, Some(true), MAX_ROWS).await;
-            let closed = api::incidents(&cluster, Some(false), limit).await;
-            match (open, closed) {
-                (Ok(open), Ok(closed)) => {
-                    let _ = self
-                        .loaded
-                        .try_set(Some(open.items.into_iter().chain(closed.items).collect()));
-                    let _ = self.error.try_set(None);
-                }
-                (Err(error), _) | (_, Err(error)) => {
-                    let _ = self.error.try_set(Some(error.message()));
-                }
-            }
-        });
+    /// Reactive.
+    fn count(self, is_counted: fn(&&Incident) -> bool) -> usize {
+        self.with(|incidents| incidents.iter().filter(is_counted).count())
+    }
+
+    /// Reactive.
+    fn content(self) -> Content {
+        match self.incidents.last_value(Vec::is_empty) {
+            Some(true) => Content::Empty,
+            Some(false) => Content::Rows,
+            None => match self.incidents.error() {
+                Some(error) => Content::Failed(error.message()),
+                None => Content::Loading,
+            },
+        }
     }
 
     fn copy(self, id: u64) {
         let cluster = untrack(|| self.router.cluster());
-        spawn_local(async move {
-            let (level, message) = match api::incident_markdown(&cluster, id).await {
-                Ok(markdown) => match write_clipboard(&markdown).await {
-                    true => (Level::Ok, "Copied.".to_owned()),
-                    false => (
-                        Level::Warn,
-                        "The browser did not allow this page to copy.".to_owned(),
-                    ),
-                },
-                Err(error) => (Level::Warn, error.message()),
+
+        self.toasts.run(async move {
+            let markdown = api::incident_markdown(&cluster, id).await?;
+
+            let (level, message) = match write_clipboard(&markdown).await {
+                true => (Level::Ok, "Copied."),
+                false => (Level::Warn, "The browser did not allow this page to copy."),
             };
-            self.toasts.show_message(level, message);
+            self.toasts.show_message(level, message.to_owned());
+            Ok(())
         });
     }
 
     fn mute(self, id: u64, minutes: u32) {
         let cluster = untrack(|| self.router.cluster());
-        spawn_local(async move {
-            match api::mute_incident(&cluster, id, minutes).await {
-                Ok(()) if minutes > 0 => {
-                    self.toasts.show_success("This incident causes no alerts.")
-                }
-                Ok(()) => self
-                    .toasts
-                    .show_success("This incident causes alerts again."),
-                Err(error) => self.toasts.show_error(&error),
-            }
 
-            self.load();
+        self.toasts.run(async move {
+            let result = api::mute_incident(&cluster, id, minutes).await;
+            self.incidents.refetch();
+            result?;
+
+            self.toasts.show_success(match minutes {
+                0 => "This incident causes alerts again.",
+                _ => "This incident causes no alerts.",
+            });
+            Ok(())
         });
     }
 }
 
+async fn load_incidents((cluster, max_closed): (String, usize)) -> Result<Vec<Incident>, ApiError> {
+    let open = api::incidents(&cluster, Some(true), MAX_ROWS).await?;
+    let closed = api::incidents(&cluster, Some(false), max_closed).await?;
+
+    Ok(open.items.into_iter().chain(closed.items).collect())
+}
+
 #[component]
 pub(crate) fn Incidents() -> impl IntoView {
+    let router = expect_context::<Router>();
+    let max_closed = RwSignal::new(FIRST_ROWS);
+
+    let incidents = use_fetch(
+        move || Some((router.cluster(), max_closed.get())),
+        load_incidents,
+    );
+    incidents.refresh_every(REFRESH_INTERVAL, || true);
+
     let list = IncidentList {
-        router: expect_context::<Router>(),
-        toasts: expect_context::<Toasts>(),
-        limit: RwSignal::new(FIRST_ROWS),
-        loaded: RwSignal::new(None),
-        error: RwSignal::new(None),
-    };
-    Effect::new(move || {
-        list.limit.track();
-        list.load();
-    });
-
-    let refresh = move || {
-        if !document().hidden() {
-            list.load();
-        }
+        router,
+        toasts: expect_context(),
+        incidents,
     };
 
-    scoped_interval(refresh, REFRESH_INTERVAL);
-    let ids = Memo::new(move |_| {
-        list.loaded
-            .read()
-            .iter()
-            .flatten()
-            .map(|incident| incident.id)
-            .collect::<Vec<u64>>()
+    let ids: Memo<Vec<u64>> = Memo::new(move |_| {
+        list.with(|incidents| incidents.iter().map(|incident| incident.id).collect())
     });
 
     let open_count = move || {
-        let is_open = |incident: &&Incident| incident.until.is_none();
-        let count = list
-            .loaded
-            .with(|loaded| loaded.iter().flatten().filter(is_open).count());
+        let count = list.count(|incident| incident.until.is_none());
         (count > 0).then(|| format!("{count} open"))
     };
 
     let row = move |id: u64| {
         let incident = latest(move || {
-            list.loaded.with(|loaded| {
-                loaded
-                    .iter()
-                    .flatten()
-                    .find(|incident| incident.id == id)
-                    .cloned()
-            })
+            list.with(|incidents| incidents.iter().find(|other| other.id == id).cloned())
         });
         dynamic(move || incident.get().map(|incident| incident_row(&incident, list)))
     };
 
     let has_more = Memo::new(move |_| {
-        let is_closed = |incident: &&Incident| incident.until.is_some();
-        let closed = list
-            .loaded
-            .with(|loaded| loaded.iter().flatten().filter(is_closed).count());
-        closed >= list.limit.get() && closed < MAX_ROWS
+        let closed = list.count(|incident| incident.until.is_some());
+        closed >= max_closed.get() && closed < MAX_ROWS
     });
 
-    let show_more = move |_| {
-        list.limit
-            .update(|limit| *limit = (*limit * 4).min(MAX_ROWS))
-    };
-
+    let show_more = move |_| max_closed.update(|max| *max = (*max * 4).min(MAX_ROWS));
     let more = move || {
         has_more.get().then(|| {
             view! {
@@ -176,16 +157,12 @@ pub(crate) fn Incidents() -> impl IntoView {
     };
 
     // Don't redraw the list each time it is loaded.
-    let state = Memo::new(move |_| {
-        let is_empty = list.loaded.read().as_ref().map(Vec::is_empty);
-        (is_empty, list.error.get().filter(|_| is_empty.is_none()))
-    });
-
-    let body = move || match state.get() {
-        (None, Some(error)) => error_state("Could not load the incidents", error),
-        (None, None) => skeleton(8),
-        (Some(true), _) => absence_state(Icon::CHECK, "No incidents", text::NO_INCIDENTS_BODY),
-        (Some(false), _) => view! {
+    let content = Memo::new(move |_| list.content());
+    let body = move || match content.get() {
+        Content::Loading => skeleton(8),
+        Content::Failed(error) => error_state("Could not load the incidents", error),
+        Content::Empty => absence_state(Icon::CHECK, "No incidents", text::NO_INCIDENTS_BODY),
+        Content::Rows => view! {
             <ul class="finding-list" aria-label="Incidents">
                 {keyed_rows(move || ids.get(), move |id, _| row(id))}
             </ul>

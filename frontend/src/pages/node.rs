@@ -13,8 +13,6 @@ pub(crate) use self::acl::access_list;
 pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
-use crate::api::ApiError;
-use crate::browser::latest_response;
 use crate::components::{
     CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, footnote,
     loading_state, local_time, path_links, section, when,
@@ -24,11 +22,11 @@ use crate::pages::events;
 use crate::pages::list::back_link;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{Fetch, use_fetch, use_view};
 use crate::{api, text};
 
-/// The znode with its data and ACL, from the HTTP API. `None` until it is loaded.
-type FetchedNode = RwSignal<Option<Result<Node, ApiError>>>;
+/// The znode with its data and ACL, from the HTTP API.
+type FetchedNode = Fetch<Node>;
 
 /// The stream reports changes. The full data and the ACL are then fetched.
 pub(crate) fn node_panel(
@@ -46,24 +44,8 @@ pub(crate) fn node_panel(
         path: subscribed_path.clone(),
     });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
-    let fetched = FetchedNode::new(None);
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
-
-    // Fields that change with the data or the ACL, but not with the children.
-    let version = Memo::new(move |_| {
-        node.read()
-            .as_ref()
-            .map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
-    });
-
-    let node_path = path.clone();
-    let load = latest_response(fetched);
-    Effect::new(move || {
-        let route = version.get().and(router.route_untracked());
-        let path = node_path.clone();
-        let max_bytes = max_bytes.get();
-        load(async move { Some(api::node(&route?.cluster, &path, max_bytes).await) });
-    });
+    let fetched = fetch_node(node, max_bytes);
 
     let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
@@ -114,6 +96,26 @@ pub(crate) fn node_panel(
         </div>
     }
     .into_any()
+}
+
+/// A change is not a new key: that would abandon each request for a znode that changes faster than it loads.
+fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNode {
+    let router = expect_context::<Router>();
+
+    // Fields that change with the data or the ACL, but not with the children.
+    let version = Memo::new(move |_| {
+        let stat = node.read().as_ref()?.stat;
+        Some((stat.czxid, stat.mzxid, stat.aversion))
+    });
+
+    use_fetch(
+        move || Some((router.cluster(), node.read().as_ref()?.path.clone())),
+        move |(cluster, path)| {
+            version.with(|_| ());
+            let max_bytes = max_bytes.get();
+            async move { api::node(&cluster, path.as_str(), max_bytes).await }
+        },
+    )
 }
 
 fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {

@@ -6,10 +6,9 @@ mod context;
 mod menu;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
-    Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
+    Action, DeadLetterOrigin, Finding, Item, Queue, Target, Timestamp, View, ZnodePath,
 };
 
 use crate::browser::has_modifier;
@@ -32,7 +31,7 @@ use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::{item_menu, menu_button};
 use crate::pages::{depth_trend, oldest_item_age};
 use crate::router::{Page, Router};
-use crate::state::{Stream, use_view};
+use crate::state::{Stream, use_fetch, use_view};
 use crate::{api, text};
 
 pub(crate) fn queue_page(path: String) -> AnyView {
@@ -433,22 +432,27 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let item_name = name.clone();
     let item = Memo::new(move |_| context.item(&item_name));
-    let full_data = RwSignal::new(None::<Result<Node, String>>);
+
+    // The stream has only a preview. The path stays when the item is consumed, and so does its data.
+    let requested_path = RwSignal::new(None::<ZnodePath>);
+    let full_data = use_fetch(
+        move || Some((router.cluster(), requested_path.get()?)),
+        |(cluster, path)| async move { api::node(&cluster, path.as_str(), api::MAX_DATA_BYTES).await },
+    );
 
     let load = Callback::new(move |()| {
-        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else {
-            return;
-        };
-        spawn_local(async move {
-            let node = api::node(&route.cluster, item.path.as_str(), api::MAX_DATA_BYTES).await;
-            let _ = full_data.try_set(Some(node.map_err(|error| error.message())));
-        });
+        if untrack(|| full_data.error()).is_some() {
+            full_data.refetch();
+        } else if let Some(item) = item.get_untracked() {
+            requested_path.set(Some(item.path));
+        }
     });
 
     let data = move || {
-        let (bytes, truncated) = match full_data.get() {
-            Some(Ok(node)) => (node.data.0, node.truncated),
-            _ => item.with(|item| {
+        let loaded = full_data.value(|node| (node.data.0.clone(), node.truncated));
+        let (bytes, truncated) = match loaded {
+            Some(loaded) => loaded,
+            None => item.with(|item| {
                 let preview = item
                     .as_ref()
                     .map(|item| item.preview.0.clone())
@@ -468,7 +472,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     };
 
     let failed = move || {
-        let error = full_data.read().as_ref()?.as_ref().err()?.clone();
+        let error = full_data.error()?.message();
         Some(view! { <p class="warn">{error}</p> })
     };
 

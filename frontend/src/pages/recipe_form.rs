@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
+use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 
-use crate::browser::{scoped_timeout, set_focus};
+use crate::browser::{set_focus, sleep};
 use crate::components::{CopyButton, dynamic, footnote, level_mark, path_text, protection_note};
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Toasts};
+use crate::state::{ClusterState, Fetch, Load, Toasts, use_fetch};
 use crate::{api, text};
 
 /// Delay after the last keystroke.
@@ -158,67 +158,31 @@ fn is_queue(kind: DeclaredKind) -> bool {
     matches!(kind, DeclaredKind::Queue | DeclaredKind::PriorityQueue)
 }
 
-#[derive(Clone, Debug, PartialEq)]
-enum TrialState {
-    Incomplete,
-    /// With the previous result, which stays visible.
-    Loading(Option<Box<RecipeTrial>>),
-    Found(Box<RecipeTrial>),
-    Refused(String),
-}
-
-/// The flag in `existing_names` is true for recipes that were saved in the console.
-pub(crate) fn recipe_form(
-    form: RecipeForm,
-    existing_names: Memo<Vec<(String, bool)>>,
-    on_saved: impl Fn() + Copy + Send + Sync + 'static,
-) -> impl IntoView {
+/// `recipes` is loaded again after a recipe was saved.
+pub(crate) fn recipe_form(form: RecipeForm, recipes: Fetch<RecipesBody>) -> impl IntoView {
     let router = expect_context::<Router>();
     let declaration = Memo::new(move |_| form.declaration());
-    let state = RwSignal::new(TrialState::Incomplete);
-    let request_number = StoredValue::new(0_u32);
-    Effect::new(move || {
-        let declaration = declaration.get();
-        let cluster = router.cluster();
-        request_number.update_value(|number| *number = number.wrapping_add(1));
+    let is_complete = Memo::new(move |_| declaration.with(Option::is_some));
 
-        let own_number = request_number.try_get_value();
-        let Some(declaration) = declaration else {
-            state.set(TrialState::Incomplete);
-            return;
-        };
+    let trial = use_fetch(
+        move || Some((router.cluster(), declaration.get()?)),
+        |(cluster, declaration)| async move {
+            sleep(TYPING_DELAY).await;
+            api::try_recipe(&cluster, &declaration).await
+        },
+    );
 
-        state.update(|state| {
-            *state = match std::mem::replace(state, TrialState::Incomplete) {
-                TrialState::Found(trial) | TrialState::Loading(Some(trial)) => {
-                    TrialState::Loading(Some(trial))
-                }
-                _ => TrialState::Loading(None),
-            };
-        });
-
-        // Send only the last version, and ignore outdated responses.
-        let is_last = move || request_number.try_get_value() == own_number;
-        let try_recipe = move || {
-            spawn_local(async move {
-                let response = api::try_recipe(&cluster, &declaration).await;
-                if is_last() {
-                    let _ = state.try_set(match response {
-                        Ok(trial) => TrialState::Found(Box::new(trial)),
-                        Err(error) => TrialState::Refused(error.message()),
-                    });
-                }
-            });
-        };
-        scoped_timeout(try_recipe, TYPING_DELAY);
-    });
+    let result = move || match is_complete.get() {
+        true => trial_result(trial),
+        false => view! { <p class="quiet">{text::TRIAL_HINT}</p> }.into_any(),
+    };
 
     view! {
         <div class="trial">
             {form_fields(form)}
             <div class="trial-answer" aria-live="polite" data-testid="trial">
-                {dynamic(move || trial_result(&state.get()))}
-                {save_button(form, declaration, state, existing_names, on_saved)}
+                {dynamic(result)}
+                {save_button(form, declaration, trial, recipes)}
             </div>
         </div>
     }
@@ -347,17 +311,21 @@ pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
     }
 }
 
-fn trial_result(state: &TrialState) -> AnyView {
-    match state {
-        TrialState::Incomplete => view! { <p class="quiet">{text::TRIAL_HINT}</p> }.into_any(),
-        TrialState::Loading(None) => view! { <p class="quiet">"Searching…"</p> }.into_any(),
-        TrialState::Loading(Some(trial)) => view! { <div class="old">{recognised_paths(trial)}</div> }.into_any(),
-        TrialState::Found(trial) => recognised_paths(trial).into_any(),
-        TrialState::Refused(reason) => view! {
-            <p class="finding warn" role="alert" data-testid="trial-refused">{level_mark(Level::Warn)} <span class="grow">{reason.clone()}</span></p>
+fn trial_result(trial: Fetch<RecipeTrial>) -> AnyView {
+    trial.with(|load| match load {
+        // The previous result stays visible, greyed out.
+        Load::Pending => match trial.last_value(recognised_paths) {
+            Some(previous) => view! { <div class="old">{previous}</div> }.into_any(),
+            None => view! { <p class="quiet">"Searching…"</p> }.into_any(),
+        },
+        Load::Failed(error) => view! {
+            <p class="finding warn" role="alert" data-testid="trial-refused">
+                {level_mark(Level::Warn)} <span class="grow">{error.message()}</span>
+            </p>
         }
         .into_any(),
-    }
+        Load::Ready(trial) => recognised_paths(trial).into_any(),
+    })
 }
 
 fn recognised_paths(trial: &RecipeTrial) -> impl IntoView + use<> {
@@ -410,37 +378,39 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     }
 }
 
+/// Says so if another recipe has the name in the form. Reactive.
+fn name_conflict(form: RecipeForm, recipes: &RecipesBody) -> Option<String> {
+    let name = form.name.get().trim().to_owned();
+    let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
+    let is_taken = recipes.declared.iter().any(|other| other.name == name);
+
+    (is_taken && !is_own_name).then(|| text::name_taken(&name, recipes.kept.contains(&name)))
+}
+
 fn save_button(
     form: RecipeForm,
     declaration: Memo<Option<Declaration>>,
-    state: RwSignal<TrialState>,
-    existing_names: Memo<Vec<(String, bool)>>,
-    on_saved: impl Fn() + Copy + Send + Sync + 'static,
+    trial: Fetch<RecipeTrial>,
+    recipes: Fetch<RecipesBody>,
 ) -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let is_saving = RwSignal::new(false);
 
-    let disabled_reason = Memo::new(move |_| {
-        let name = form.name.get().trim().to_owned();
-        let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
-        let name_taken = existing_names.with(|existing_names| {
-            let (name, is_saved) = existing_names
-                .iter()
-                .find(|(existing, _)| *existing == name)?;
-            (!is_own_name).then(|| text::name_taken(name, *is_saved))
-        });
+    let trial_problem = move || {
+        trial.with(|load| match load {
+            Load::Pending if declaration.with(Option::is_none) => Some("Complete the form first."),
+            Load::Pending => Some("Searching…"),
+            Load::Failed(_) => Some("Correct the recipe first."),
+            Load::Ready(_) => None,
+        })
+    };
 
-        let reason = cluster
+    let disabled_reason = Memo::new(move |_| {
+        cluster
             .action_disabled_reason("/", "declare_recipe")
-            .or(name_taken);
-        let state_reason = state.with(|state| match state {
-            TrialState::Found(_) => None,
-            TrialState::Incomplete => Some("Complete the form first."),
-            TrialState::Loading(_) => Some("Searching…"),
-            TrialState::Refused(_) => Some("Correct the recipe first."),
-        });
-        reason.or_else(|| state_reason.map(str::to_owned))
+            .or_else(|| recipes.value(|recipes| name_conflict(form, recipes))?)
+            .or_else(|| trial_problem().map(str::to_owned))
     });
 
     let press = move |_| {
@@ -449,26 +419,21 @@ fn save_button(
         };
 
         let replaced_name = form.edited_name.get_untracked();
-        is_saving.set(true);
-        spawn_local(async move {
-            match api::save_recipe(&declaration, replaced_name.as_deref()).await {
-                Ok(()) => {
-                    let verb = if replaced_name.is_some() {
-                        "Changed"
-                    } else {
-                        "Saved"
-                    };
-                    let name = &declaration.name;
-                    toasts.show_success(format!(
-                        "{verb} declared.{name}. The tree is being scanned again."
-                    ));
-                    form.clear();
-                    on_saved();
-                }
-                Err(error) => toasts.show_error(&error),
-            }
+        let verb = match replaced_name {
+            Some(_) => "Changed",
+            None => "Saved",
+        };
 
-            let _ = is_saving.try_set(false);
+        toasts.run_exclusive(is_saving, async move {
+            api::save_recipe(&declaration, replaced_name.as_deref()).await?;
+
+            let name = &declaration.name;
+            toasts.show_success(format!(
+                "{verb} declared.{name}. The tree is being scanned again."
+            ));
+            form.clear();
+            recipes.refetch();
+            Ok(())
         });
     };
 

@@ -1,72 +1,42 @@
 //! Known and declared recipes, and a form to declare more.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 
+use crate::api::ApiError;
 use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton};
 use crate::format::Level;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
-use crate::state::{ClusterState, Toasts};
+use crate::state::{ClusterState, Fetch, Load, Toasts, use_fetch};
 use crate::{api, text};
 
 #[component]
 pub(crate) fn Recipes() -> impl IntoView {
-    let recipes_result = RwSignal::new(None::<Result<RecipesBody, String>>);
-    let load = move || {
-        spawn_local(async move {
-            let response = api::recipes().await.map_err(|error| error.message());
-            let _ = recipes_result.try_set(Some(response));
-        });
-    };
+    let recipes = use_fetch(|| Some(()), |()| api::recipes());
 
-    load();
     let form = RecipeForm::new();
     if let Some(route) = expect_context::<Router>().route_untracked() {
         form.prefill(&route);
     }
 
-    let built_in = move || match &*recipes_result.read() {
-        None => skeleton(10),
-        Some(Err(error)) => load_error(error.clone(), load).into_any(),
-        Some(Ok(recipes)) => recipe_catalogue(&recipes.known).into_any(),
+    let built_in = move || {
+        recipes.with(|load| match load {
+            Load::Pending => skeleton(10),
+            Load::Failed(error) => load_error(error, recipes),
+            Load::Ready(body) => recipe_catalogue(&body.known).into_any(),
+        })
     };
 
-    let declared = move || match &*recipes_result.read() {
-        None => skeleton(2),
-        Some(Err(error)) => load_error(error.clone(), load).into_any(),
-        Some(Ok(recipes)) if recipes.declared.is_empty() => {
-            footnote("None yet. Declare one below, or add it to zooscope.toml.")
-        }
-        Some(Ok(recipes)) => {
-            let row = |declaration: &Declaration| {
-                declaration_row(
-                    declaration,
-                    recipes.kept.contains(&declaration.name),
-                    form,
-                    load,
-                )
-            };
-            view! { <ul class="lines">{recipes.declared.iter().map(row).collect_view()}</ul> }
-                .into_any()
-        }
+    let declared = move || {
+        recipes.with(|load| match load {
+            Load::Pending => skeleton(2),
+            Load::Failed(error) => load_error(error, recipes),
+            Load::Ready(body) => declaration_list(body, form, recipes),
+        })
     };
-
-    let existing_names = Memo::new(move |_| match &*recipes_result.read() {
-        Some(Ok(recipes)) => {
-            let names = recipes
-                .declared
-                .iter()
-                .map(|declaration| declaration.name.clone());
-            names
-                .map(|name| (name.clone(), recipes.kept.contains(&name)))
-                .collect()
-        }
-        _ => Vec::new(),
-    });
 
     let title = move || {
         form.edited_name().map_or_else(
@@ -86,7 +56,7 @@ pub(crate) fn Recipes() -> impl IntoView {
                 <section class="section">
                     <header class="section-head"><h2>{dynamic(title)}</h2></header>
                     <p class="soft footnote">{text::DECLARE_BODY}</p>
-                    {recipe_form(form, existing_names, load)}
+                    {recipe_form(form, recipes)}
                 </section>
                 {section("Supported layouts", (), dynamic(built_in))}
             </div>
@@ -94,29 +64,43 @@ pub(crate) fn Recipes() -> impl IntoView {
     }
 }
 
-fn load_error(error: String, load: impl Fn() + 'static) -> impl IntoView {
+fn load_error(error: &ApiError, recipes: Fetch<RecipesBody>) -> AnyView {
     view! {
         <div class="finding warn" role="alert">
             {level_mark(Level::Warn)}
-            <span class="grow">"Could not load the recipes. " {error} " "
-                <button type="button" class="link" on:click=move |_| load()>"Try again"</button>
+            <span class="grow">"Could not load the recipes. " {error.message()} " "
+                <button type="button" class="link" on:click=move |_| recipes.refetch()>"Try again"</button>
             </span>
         </div>
     }
+    .into_any()
+}
+
+fn declaration_list(body: &RecipesBody, form: RecipeForm, recipes: Fetch<RecipesBody>) -> AnyView {
+    if body.declared.is_empty() {
+        return footnote("None yet. Declare one below, or add it to zooscope.toml.");
+    }
+
+    let row = |declaration: &Declaration| {
+        let is_saved = body.kept.contains(&declaration.name);
+        declaration_row(declaration, is_saved, form, recipes)
+    };
+
+    view! { <ul class="lines">{body.declared.iter().map(row).collect_view()}</ul> }.into_any()
 }
 
 fn declaration_row(
     declaration: &Declaration,
     is_saved: bool,
     form: RecipeForm,
-    load: impl Fn() + Copy + Send + Sync + 'static,
+    recipes: Fetch<RecipesBody>,
 ) -> AnyView {
     let kind = text::DECLARED_KINDS
         .iter()
         .find(|(kind, ..)| *kind == declaration.kind);
     let kind = kind.map_or("", |(_, _, label)| *label);
     let origin = if is_saved {
-        row_buttons(declaration, form, load)
+        row_buttons(declaration, form, recipes)
     } else {
         view! { <span class="quiet" title=text::CONFIGURED_HINT>"from the configuration"</span> }
             .into_any()
@@ -137,14 +121,14 @@ fn declaration_row(
 fn row_buttons(
     declaration: &Declaration,
     form: RecipeForm,
-    load: impl Fn() + Copy + Send + Sync + 'static,
+    recipes: Fetch<RecipesBody>,
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let disabled_reason = Memo::new(move |_| cluster.action_disabled_reason("/", "declare_recipe"));
     let declaration = StoredValue::new(declaration.clone());
     let edit = move |()| form.edit(&declaration.get_value());
-    let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, load);
+    let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, recipes);
 
     let button = |testid: &'static str, verb: &'static str, press: Callback<()>| {
         view! {
@@ -175,33 +159,29 @@ fn remove_recipe(
     declaration: Declaration,
     form: RecipeForm,
     toasts: Toasts,
-    load: impl Fn() + Copy + Send + Sync + 'static,
+    recipes: Fetch<RecipesBody>,
 ) {
-    let name = declaration.name.clone();
-    spawn_local(async move {
-        if let Err(error) = api::remove_recipe(&name).await {
-            return toasts.show_error(&error);
-        }
+    toasts.run(async move {
+        let name = declaration.name.clone();
+        api::remove_recipe(&name).await?;
 
-        let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, load));
-        toasts.show(
-            Level::Ok,
-            format!("Removed declared.{name}."),
-            Some(("Undo", undo)),
-        );
+        let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, recipes));
+        let message = format!("Removed declared.{name}.");
+        toasts.show(Level::Ok, message, Some(("Undo", undo)));
+
         if form.is_editing(&name) {
             form.clear();
         }
-        load();
+        recipes.refetch();
+        Ok(())
     });
 }
 
-fn undo_remove(declaration: Declaration, toasts: Toasts, load: impl Fn() + 'static) {
-    spawn_local(async move {
-        match api::save_recipe(&declaration, None).await {
-            Ok(()) => load(),
-            Err(error) => toasts.show_error(&error),
-        }
+fn undo_remove(declaration: Declaration, toasts: Toasts, recipes: Fetch<RecipesBody>) {
+    toasts.run(async move {
+        api::save_recipe(&declaration, None).await?;
+        recipes.refetch();
+        Ok(())
     });
 }
 

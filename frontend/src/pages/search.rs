@@ -69,7 +69,7 @@ pub(crate) fn Search() -> impl IntoView {
     let found = search.found;
     let handle = ListHandle::new();
     let count = Memo::new(move |_| found.with(|found| found.items.len()));
-    let state = Memo::new(move |_| match (count.get(), search.is_running.get()) {
+    let state = Memo::new(move |_| match (count.get(), search.is_running()) {
         (0, true) => State::Searching,
         (0, false) if found.with(|found| found.searched == 0) => State::NoQuery,
         (0, false) => State::NoMatch,

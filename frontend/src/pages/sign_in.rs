@@ -2,7 +2,6 @@
 
 use leptos::html::Input;
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{LoginMethod, LoginRequest};
 use zooscope_protocol::auth::SignInError;
@@ -13,73 +12,84 @@ use crate::components::{
     Icon, Submission, dynamic, error_message, reset_password_field, sized_icon, skeleton,
 };
 use crate::router::{encode, parse_sign_in_error, return_url};
-use crate::state::theme;
+use crate::state::{Load, theme, use_fetch};
 use crate::{api, text};
+
+enum Visitor {
+    Anonymous(LoginMethod),
+    /// Signed in, but has an error to read first.
+    SignedIn,
+    /// Signed in, and on the way to the console.
+    Redirected,
+}
 
 #[component]
 pub(crate) fn SignIn() -> impl IntoView {
     theme();
     document().set_title("Sign in · Zooscope");
-    let method = RwSignal::new(None::<Result<LoginMethod, ApiError>>);
-    let already_signed_in = RwSignal::new(false);
 
-    let load_method = move || {
-        method.set(None);
-        spawn_local(async move {
-            // Signed-in users are redirected, unless there is an error to read.
-            if api::session().await.is_ok() {
-                if sign_in_error().is_none() {
-                    leave_sign_in_page()
-                } else {
-                    already_signed_in.set(true)
-                }
-            } else {
-                method.set(Some(api::login_method().await));
-            }
-        });
-    };
+    let attempt = RwSignal::new(0_u32);
+    let try_again = move || attempt.update(|attempt| *attempt += 1);
+    let visitor = use_fetch(move || Some(attempt.get()), |_| load_visitor());
 
-    load_method();
     let content = move || {
-        if already_signed_in.get() {
-            return open_console_button();
-        }
-
-        method.with(|method| match method {
-            None => skeleton(3),
-            Some(Err(error)) => unavailable(
+        visitor.with(|load| match load {
+            Load::Pending | Load::Ready(Visitor::Redirected) => skeleton(3),
+            Load::Failed(error) => unavailable(
                 "The console does not answer",
                 &error.message(),
                 "Try again",
-                load_method,
+                try_again,
             ),
-            Some(Ok(method)) => match (method.mode, &method.start) {
-                (AuthMode::Oidc, Some(start)) => provider_link(start),
-                (AuthMode::Proxy, _) => unavailable(
-                    "Not signed in by the proxy",
-                    text::SIGN_IN_PROXY_BODY,
-                    "Try again",
-                    load_method,
-                ),
-                (AuthMode::None, _) => unavailable(
-                    "Sign-in is disabled",
-                    text::SIGN_IN_NONE_BODY,
-                    "Open console",
-                    leave_sign_in_page,
-                ),
-                _ => password_form().into_any(),
-            },
+            Load::Ready(Visitor::SignedIn) => open_console_button(),
+            Load::Ready(Visitor::Anonymous(method)) => method_view(method, try_again),
         })
     };
+
+    let error = sign_in_error().map(|reason| {
+        let message = error_message(text::sign_in_error(reason));
+        view! { <div role="alert" data-testid="sign-in-why">{message}</div> }
+    });
 
     view! {
         <main class="sign-in-page" data-testid="sign-in">
             <div class="sign-in-card">
                 <h1 class="sign-in-brand">{sized_icon(Icon::LOGO, "28")} "Zooscope"</h1>
-                {sign_in_error().map(|reason| view! { <div role="alert" data-testid="sign-in-why">{error_message(text::sign_in_error(reason))}</div> })}
+                {error}
                 {dynamic(content)}
             </div>
         </main>
+    }
+}
+
+async fn load_visitor() -> Result<Visitor, ApiError> {
+    if api::session().await.is_err() {
+        return api::login_method().await.map(Visitor::Anonymous);
+    }
+    if sign_in_error().is_some() {
+        return Ok(Visitor::SignedIn);
+    }
+
+    leave_sign_in_page();
+    Ok(Visitor::Redirected)
+}
+
+fn method_view(method: &LoginMethod, try_again: impl Fn() + 'static) -> AnyView {
+    match (method.mode, &method.start) {
+        (AuthMode::Oidc, Some(start)) => provider_link(start),
+        (AuthMode::Proxy, _) => unavailable(
+            "Not signed in by the proxy",
+            text::SIGN_IN_PROXY_BODY,
+            "Try again",
+            try_again,
+        ),
+        (AuthMode::None, _) => unavailable(
+            "Sign-in is disabled",
+            text::SIGN_IN_NONE_BODY,
+            "Open console",
+            leave_sign_in_page,
+        ),
+        _ => password_form().into_any(),
     }
 }
 

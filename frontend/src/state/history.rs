@@ -1,14 +1,14 @@
 //! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, ContentionRow, HistoryStep, Incident, RecordingGap,
+    ContentionBy, ContentionMap, ContentionRow, Incident, RecordingGap,
 };
 
+use crate::api::ApiError;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption};
-use crate::state::{Clock, Toasts};
+use crate::state::{Clock, Fetch, Toasts, use_fetch};
 use crate::timeline::{DAY_MS, HOUR_MS, TimeRange};
 use crate::{api, text};
 
@@ -35,6 +35,46 @@ struct ChartRequest {
     by: ContentionBy,
 }
 
+struct Chart {
+    request: ChartRequest,
+    map: ContentionMap,
+    /// The gaps of the recording. The map may have more, because it is saved separately.
+    recording_gaps: Vec<RecordingGap>,
+    incidents: Vec<Incident>,
+}
+
+impl Chart {
+    async fn load(request: ChartRequest) -> Result<Self, ApiError> {
+        let ChartRequest { cluster, range, by } = &request;
+        let mut map = api::contention(cluster, *range, *by, MAX_ROWS).await?;
+        let period = api::recorded_period(cluster).await;
+        let incidents = api::incidents(cluster, None, MAX_INCIDENTS).await;
+
+        let (start, mut recording_gaps) = match period {
+            Ok(period) => (period.since, period.gaps),
+            Err(_) => (Some(map.from), map.gaps.clone()),
+        };
+
+        // Without a recording, an empty column does not mean that no client waited.
+        if start.is_none_or(|start| start > map.from) {
+            let before_start = RecordingGap {
+                since: map.from,
+                until: start,
+                cause: text::NOTHING_RECORDED.to_owned(),
+            };
+            recording_gaps.insert(0, before_start.clone());
+            map.gaps.insert(0, before_start);
+        }
+
+        Ok(Self {
+            request,
+            map,
+            recording_gaps,
+            incidents: incidents.map(|page| page.items).unwrap_or_default(),
+        })
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct History {
     router: Router,
@@ -43,20 +83,24 @@ pub(crate) struct History {
     range: Memo<TimeRange>,
     /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
-    pub(crate) map: RwSignal<Option<ContentionMap>>,
-    /// The gaps of the recording. The map may have more, because it is saved separately.
-    recording_gaps: RwSignal<Vec<RecordingGap>>,
-    /// The incidents in the range of the map.
-    pub(crate) incidents: RwSignal<Vec<Incident>>,
-    /// Why there is no map.
-    pub(crate) error: RwSignal<Option<String>>,
+    chart: Fetch<Chart>,
+    /// Whether the loaded map has the rows that the page shows. Its range may be that of an earlier request.
+    has_map: Memo<bool>,
 }
 
 impl History {
     pub(crate) fn follow(router: Router, clock: Clock, toasts: Toasts) -> Self {
         let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
         let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
-        let tick = Memo::new(move |_| clock.present().0 / REFRESH_INTERVAL_MS);
+
+        // Stands still in a hidden tab, so that nothing is loaded there.
+        let tick = Memo::new(move |before: Option<&i64>| {
+            let tick = clock.present().0 / REFRESH_INTERVAL_MS;
+            before
+                .copied()
+                .filter(|_| document().hidden())
+                .unwrap_or(tick)
+        });
 
         let range = Memo::new(move |before: Option<&TimeRange>| {
             tick.track();
@@ -64,20 +108,6 @@ impl History {
             let at = clock.moment.get().unwrap_or(now);
             TimeRange::following(before, at, span.get(), now)
         });
-
-        let map = RwSignal::new(None);
-        let incidents = RwSignal::new(Vec::new());
-        let history = Self {
-            router,
-            clock,
-            toasts,
-            range,
-            by,
-            map,
-            incidents,
-            recording_gaps: RwSignal::new(Vec::new()),
-            error: RwSignal::new(None),
-        };
 
         let request = Memo::new(move |_| {
             let route = router.route()?;
@@ -89,64 +119,44 @@ impl History {
             })
         });
 
-        Effect::new(move |before: Option<Option<ChartRequest>>| {
-            let next = request.get();
+        let chart = use_fetch(move || request.get(), Chart::load);
+        let has_map = Memo::new(move |_| {
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
-            if before.flatten().as_ref().map(rows) != next.as_ref().map(rows) {
-                history.map.set(None);
-            }
+            let wanted = request.read().as_ref().map(rows);
+            let loaded = chart.last_value(|chart| rows(&chart.request));
 
-            if let Some(next) = next.clone().filter(|_| !document().hidden()) {
-                history.load(next, request);
-            }
-            next
+            wanted.is_some() && wanted == loaded && chart.last_error().is_none()
         });
-        history
+
+        Self {
+            router,
+            clock,
+            toasts,
+            range,
+            by,
+            chart,
+            has_map,
+        }
     }
 
-    /// Ignores the response if another chart was requested in the meantime.
-    fn load(self, request: ChartRequest, current: Memo<Option<ChartRequest>>) {
-        spawn_local(async move {
-            let ChartRequest { cluster, range, by } = &request;
-            let map = api::contention(cluster, *range, *by, MAX_ROWS).await;
-            let period = api::recorded_period(cluster).await;
-            let incidents = api::incidents(cluster, None, MAX_INCIDENTS).await;
-            if current.get_untracked().as_ref() != Some(&request) {
-                return;
-            }
+    /// Reads the map; `None` until it is loaded. Reactive.
+    pub(crate) fn with_map<T>(self, read: impl FnOnce(&ContentionMap) -> T) -> Option<T> {
+        if !self.has_map.get() {
+            return None;
+        }
+        self.chart.last_value(|chart| read(&chart.map))
+    }
 
-            self.incidents
-                .set(incidents.map(|page| page.items).unwrap_or_default());
+    /// Reads the newest incidents. Reactive.
+    pub(crate) fn with_incidents<T: Default>(self, read: impl FnOnce(&[Incident]) -> T) -> T {
+        self.chart
+            .last_value(|chart| read(&chart.incidents))
+            .unwrap_or_default()
+    }
 
-            match map {
-                Ok(mut map) => {
-                    // Without a recording, an empty column does not mean that no client waited.
-                    let (start, mut gaps) = period
-                        .map_or((Some(map.from), map.gaps.clone()), |period| {
-                            (period.since, period.gaps)
-                        });
-
-                    if start.is_none_or(|start| start > map.from) {
-                        let cause = text::NOTHING_RECORDED.to_owned();
-                        let before_start = RecordingGap {
-                            since: map.from,
-                            until: start,
-                            cause,
-                        };
-                        gaps.insert(0, before_start.clone());
-                        map.gaps.insert(0, before_start);
-                    }
-
-                    self.recording_gaps.set(gaps);
-                    self.error.set(None);
-                    self.map.set(Some(map));
-                }
-                Err(error) => {
-                    self.error.set(Some(error.message()));
-                    self.map.set(None);
-                }
-            }
-        });
+    /// Why there is no map. Reactive.
+    pub(crate) fn error(self) -> Option<String> {
+        self.chart.last_error().map(|error| error.message())
     }
 
     /// The moment in the past that the page shows. Reactive.
@@ -156,50 +166,41 @@ impl History {
 
     /// The range of the chart. Reactive.
     pub(crate) fn axis(self) -> TimeRange {
-        let loaded = self.map.with(|map| {
-            map.as_ref().map(|map| TimeRange {
-                from: map.from,
-                to: map.to,
-            })
+        let loaded = self.with_map(|map| TimeRange {
+            from: map.from,
+            to: map.to,
         });
         loaded.unwrap_or_else(|| self.range.get())
     }
 
     /// The gaps in the range of the chart. Reactive.
     pub(crate) fn gaps(self) -> Vec<RecordingGap> {
-        self.map
-            .with(|map| map.as_ref().map(|map| map.gaps.clone()).unwrap_or_default())
+        self.with_map(|map| map.gaps.clone()).unwrap_or_default()
     }
 
     /// Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
-        self.recording_gaps
-            .get()
-            .into_iter()
-            .find(|gap| gap.contains(at))
+        self.chart.last_value(|chart| {
+            let mut gaps = chart.recording_gaps.iter();
+            gaps.find(|gap| gap.contains(at)).cloned()
+        })?
     }
 
     /// One row of the map. Reactive.
     pub(crate) fn row(self, name: &str) -> Option<ContentionRow> {
-        self.map.with(|map| {
-            map.as_ref()?
-                .rows
-                .iter()
-                .find(|row| row.name == name)
-                .cloned()
-        })
+        self.with_map(|map| map.rows.iter().find(|row| row.name == name).cloned())?
     }
 
     /// The time range of a column, clipped to the present. Reactive.
     pub(crate) fn column(self, index: usize) -> Option<TimeRange> {
         let now = untrack(|| self.clock.present());
-        self.map.with(|map| {
-            let map = map.as_ref()?;
+
+        self.with_map(|map| {
             let from = Timestamp(map.from.0 + index as i64 * map.column_ms as i64);
-            Some(TimeRange {
+            TimeRange {
                 from,
                 to: Timestamp(from.0 + map.column_ms as i64).min(now),
-            })
+            }
         })
     }
 
@@ -243,16 +244,19 @@ impl History {
         let at = route
             .rewound_to()
             .unwrap_or_else(|| untrack(|| self.clock.present()));
-        spawn_local(async move {
+
+        self.toasts.run(async move {
             let lock = match &route.page {
                 Page::Lock(path) => Some(path.as_str()),
                 _ => None,
             };
-            match api::history_step(&route.cluster, at, forward, lock).await {
-                Ok(HistoryStep { at: Some(at) }) => self.open(at),
-                Ok(_) => self.toasts.show_success(text::no_further_change(forward)),
-                Err(error) => self.toasts.show_error(&error),
+            let step = api::history_step(&route.cluster, at, forward, lock).await?;
+
+            match step.at {
+                Some(at) => self.open(at),
+                None => self.toasts.show_success(text::no_further_change(forward)),
             }
+            Ok(())
         });
     }
 }

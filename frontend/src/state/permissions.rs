@@ -3,18 +3,17 @@
 use std::collections::{HashMap, VecDeque};
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::api::PermissionsBody;
 
 use crate::api;
 use crate::router::Router;
-use crate::state::CurrentUser;
+use crate::state::{CurrentUser, Load, use_fetch};
 
 /// The cache is cleared when it exceeds this size.
 const MAX_PATHS: usize = 512;
 /// Scrolling quickly through a list enqueues many paths. The oldest are dropped.
 const MAX_QUEUED: usize = 64;
-const MAX_PARALLEL_REQUESTS: u32 = 4;
+const MAX_PARALLEL_REQUESTS: usize = 4;
 
 /// A cluster and a path.
 type PathKey = (String, String);
@@ -25,8 +24,12 @@ pub(crate) struct Permissions {
     router: Router,
     cache: StoredValue<HashMap<PathKey, CachedPermissions>>,
     queue: StoredValue<VecDeque<PathKey>>,
-    requests_in_flight: StoredValue<u32>,
+    slots: [Slot; MAX_PARALLEL_REQUESTS],
+    requests_sent: StoredValue<u64>,
 }
+
+/// The path that is being loaded. The number of the request tells two requests for the same path apart.
+type Slot = RwSignal<Option<(PathKey, u64)>>;
 
 #[derive(Default)]
 struct CachedPermissions {
@@ -37,14 +40,19 @@ struct CachedPermissions {
 
 impl Permissions {
     pub(crate) fn new(user: CurrentUser, router: Router) -> Self {
-        let (cache, queue, requests_in_flight) = Default::default();
-        Self {
+        let permissions = Self {
             user,
             router,
-            cache,
-            queue,
-            requests_in_flight,
+            cache: StoredValue::default(),
+            queue: StoredValue::default(),
+            slots: Default::default(),
+            requests_sent: StoredValue::default(),
+        };
+
+        for slot in permissions.slots {
+            permissions.serve(slot);
         }
+        permissions
     }
 
     /// `None` if the action is allowed, and until the server has answered. Reactive.
@@ -97,28 +105,46 @@ impl Permissions {
 
     /// Newest first, because these are visible.
     fn send_next(self) {
-        if self.requests_in_flight.get_value() >= MAX_PARALLEL_REQUESTS {
+        let is_free = |slot: &Slot| slot.with_untracked(Option::is_none);
+        let Some(slot) = self.slots.into_iter().find(is_free) else {
             return;
-        }
+        };
         let Some(key) = self.queue.write_value().pop_back() else {
             return;
         };
 
-        self.requests_in_flight.update_value(|count| *count += 1);
-        spawn_local(async move {
-            let response = api::permissions(&key.0, &key.1).await;
-            self.requests_in_flight.update_value(|count| *count -= 1);
-            let signal = self
-                .cache
-                .read_value()
-                .get(&key)
-                .map(|cached| cached.response.clone());
+        self.requests_sent.update_value(|count| *count += 1);
+        slot.set(Some((key, self.requests_sent.get_value())));
+    }
 
-            match (signal, response) {
-                (Some(signal), Ok(response)) => signal.set(Some(response)),
-                _ => drop(self.cache.write_value().remove(&key)),
-            }
-            self.send_next();
+    /// Loads the paths that are put into the slot, and frees it after each.
+    fn serve(self, slot: Slot) {
+        let response = use_fetch(
+            move || slot.get(),
+            |((cluster, path), _)| async move { api::permissions(&cluster, &path).await },
+        );
+
+        Effect::new(move || {
+            response.with(|load| match load {
+                Load::Pending => {}
+                Load::Failed(_) => self.finish(slot, None),
+                Load::Ready(response) => self.finish(slot, Some(response.clone())),
+            });
         });
+    }
+
+    /// Without a response the path is forgotten, so that it is requested again when it is needed.
+    fn finish(self, slot: Slot, response: Option<PermissionsBody>) {
+        let Some((key, _)) = slot.write().take() else {
+            return;
+        };
+
+        if response.is_none() {
+            self.cache.write_value().remove(&key);
+        } else if let Some(cached) = self.cache.read_value().get(&key) {
+            cached.response.set(response);
+        }
+
+        self.send_next();
     }
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{RefusalCode, ZnodePath};
 
-use crate::api;
-use crate::browser::scoped_timeout;
+use crate::api::{self, ApiError};
+use crate::browser::sleep;
+use crate::state::{Load, use_fetch};
 
 const TYPING_DELAY: Duration = Duration::from_millis(200);
 const BUSY_DELAY: Duration = Duration::from_millis(300);
@@ -21,18 +21,44 @@ pub(crate) struct ZnodeSearch {
     limit: usize,
     /// The merged results of all pages so far.
     pub(crate) found: RwSignal<SearchPage>,
-    pub(crate) is_running: RwSignal<bool>,
     /// Whether the search has paused before its end. Stays true while it continues.
     pub(crate) can_continue: RwSignal<bool>,
     /// Whether the data of large znodes is searched completely.
     pub(crate) all_data: RwSignal<bool>,
     pub(crate) error: RwSignal<Option<String>>,
-    /// Counts the searches, to detect outdated responses.
-    run: StoredValue<u32>,
+    /// The page that is being loaded.
+    request: RwSignal<Option<PageRequest>>,
+}
+
+#[derive(Clone, PartialEq)]
+struct PageRequest {
+    query: (String, String),
+    all_data: bool,
+    after: Option<ZnodePath>,
+    budget: Budget,
+    delay: Option<Duration>,
+}
+
+impl PageRequest {
+    async fn load(self) -> Result<SearchPage, ApiError> {
+        let (cluster, text) = &self.query;
+        let after = self.after.as_ref();
+
+        if let Some(delay) = self.delay {
+            sleep(delay).await;
+        }
+
+        loop {
+            match api::search(cluster, text, self.all_data, after, self.budget.matches).await {
+                Err(error) if error.code() == Some(RefusalCode::Busy) => sleep(BUSY_DELAY).await,
+                response => return response,
+            }
+        }
+    }
 }
 
 /// The remaining budget before the search pauses.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 struct Budget {
     matches: usize,
     /// Large znodes to read, and their bytes.
@@ -69,84 +95,89 @@ impl ZnodeSearch {
             query: Memo::new(move |_| query()),
             limit,
             found: RwSignal::default(),
-            is_running: RwSignal::new(false),
             can_continue: RwSignal::new(false),
             all_data: RwSignal::new(false),
             error: RwSignal::new(None),
-            run: StoredValue::new(0),
+            request: RwSignal::new(None),
         };
+
         Effect::new(move || {
             let is_empty = search.query.with(|(_, text)| text.trim().is_empty());
             search.all_data.set(false);
-            search.reset(!is_empty);
-            let start = move || search.load(search.run.get_value(), None, Budget::new(limit));
+            search.reset();
+
             if !is_empty {
-                scoped_timeout(start, TYPING_DELAY);
+                search.start(None, Some(TYPING_DELAY));
             }
+        });
+
+        let page = use_fetch(move || search.request.get(), PageRequest::load);
+        Effect::new(move || {
+            page.with(|load| match load {
+                Load::Pending => {}
+                Load::Failed(error) => {
+                    search.request.set(None);
+                    search.error.set(Some(error.message()));
+                }
+                Load::Ready(page) => search.receive(page),
+            });
         });
 
         search
     }
 
-    fn reset(self, is_running: bool) {
-        self.run.update_value(|run| *run = run.wrapping_add(1));
-        self.found.set(SearchPage::default());
-        self.error.set(None);
-        self.can_continue.set(false);
-        self.is_running.set(is_running);
+    /// Reactive.
+    pub(crate) fn is_running(self) -> bool {
+        self.request.with(Option::is_some)
     }
 
     /// Searches again, with all data of large znodes or only its beginning.
     pub(crate) fn toggle_all_data(self) {
         self.all_data.update(|all_data| *all_data = !*all_data);
-        self.reset(true);
-        self.load(self.run.get_value(), None, Budget::new(self.limit));
+        self.reset();
+        self.start(None, None);
     }
 
     /// Continues after a pause.
     pub(crate) fn load_more(self) {
-        if self.is_running.get_untracked() {
-            return;
+        if self.request.with_untracked(Option::is_none) {
+            self.start(self.found.with_untracked(|found| found.next.clone()), None);
         }
-        self.is_running.set(true);
-        let next = self.found.with_untracked(|found| found.next.clone());
-        self.load(self.run.get_value(), next, Budget::new(self.limit));
     }
 
-    fn load(self, run: u32, after: Option<ZnodePath>, budget: Budget) {
-        let is_current = move || self.run.try_get_value() == Some(run);
-        let Some((cluster, text)) = self.query.try_get_untracked().filter(|_| is_current()) else {
-            return;
-        };
+    fn reset(self) {
+        self.request.set(None);
+        self.found.set(SearchPage::default());
+        self.error.set(None);
+        self.can_continue.set(false);
+    }
 
-        let all_data = self.all_data.get_untracked();
-        spawn_local(async move {
-            let response =
-                api::search(&cluster, &text, all_data, after.as_ref(), budget.matches).await;
-            if !is_current() {
-                return;
-            }
+    fn start(self, after: Option<ZnodePath>, delay: Option<Duration>) {
+        self.request.set(Some(PageRequest {
+            query: self.query.get_untracked(),
+            all_data: self.all_data.get_untracked(),
+            after,
+            budget: Budget::new(self.limit),
+            delay,
+        }));
+    }
 
-            match response {
-                Ok(page) => {
-                    let next = page.next.clone();
-                    let left = budget.after(&page);
-                    self.found.update(|found| append(found, page));
-                    self.is_running.set(next.is_some() && left.is_some());
-                    match (next, left) {
-                        (Some(next), Some(left)) => self.load(run, Some(next), left),
-                        (next, _) => self.can_continue.set(next.is_some()),
-                    }
-                }
-                Err(error) if error.code() == Some(RefusalCode::Busy) => {
-                    set_timeout(move || self.load(run, after, budget), BUSY_DELAY);
-                }
-                Err(error) => {
-                    self.is_running.set(false);
-                    self.error.set(Some(error.message()));
-                }
-            }
+    /// Requests the next page, unless this was the last one or the budget is used up.
+    fn receive(self, page: &SearchPage) {
+        let next_request = self.request.get_untracked().and_then(|request| {
+            Some(PageRequest {
+                after: Some(page.next.clone()?),
+                budget: request.budget.after(page)?,
+                delay: None,
+                ..request
+            })
         });
+
+        self.found.update(|found| append(found, page.clone()));
+        if next_request.is_none() {
+            self.can_continue.set(page.next.is_some());
+        }
+        self.request.set(next_request);
     }
 }
 

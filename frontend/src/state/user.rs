@@ -7,7 +7,7 @@ use zooscope_protocol::api::{ApprovalBody, ApprovalState, UserBody};
 
 use crate::api;
 use crate::api::ApiError;
-use crate::state::{Clock, ConnectionState, Stream, browser_time_ms};
+use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
 
 #[derive(Clone, Copy)]
 pub(crate) struct CurrentUser {
@@ -32,30 +32,30 @@ impl CurrentUser {
         };
 
         let connected = Memo::new(move |_| stream.connection.get() == ConnectionState::Open);
+        let session = use_fetch(
+            move || {
+                let version = stream.permissions_version.get();
+                Some((connected.get(), version, stream.connection_losses.get()))
+            },
+            |_| api::session(),
+        );
+
         Effect::new(move || {
-            connected.track();
-            stream.permissions_version.track();
-            stream.connection_losses.track();
-            user.refresh();
+            if let Some(session) = session.value(UserBody::clone) {
+                user.set_session(session);
+                spawn_local(user.refresh_approvals());
+            }
         });
 
         // The browser may restore a page of a user who has signed out.
         let _ = window_event_listener_untyped("pageshow", move |event| {
             let restored = js_sys::Reflect::get(event.unchecked_ref(), &"persisted".into());
             if restored.is_ok_and(|restored| restored.is_truthy()) {
-                user.refresh();
+                session.refetch();
             }
         });
-        user
-    }
 
-    fn refresh(self) {
-        spawn_local(async move {
-            if let Ok(session) = api::session().await {
-                self.set_session(session);
-                self.refresh_approvals().await;
-            }
-        });
+        user
     }
 
     pub(crate) fn set_session(self, session: UserBody) {

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 
-use crate::browser::{has_modifier, scoped_interval, scoped_timeout};
+use crate::browser::{has_modifier, scoped_interval, sleep};
 use crate::components::{
     Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon_button, latest,
     legend_entry, name_text, option_control, pointer_position, rows_box, selection_note,
@@ -17,7 +16,7 @@ use crate::components::{
 use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
 use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
 use crate::router::{Router, UrlOption};
-use crate::state::{Clock, History, Stream, utc_offset_minutes};
+use crate::state::{Clock, Fetch, History, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
     DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds,
     lanes, lock_at, worst_hold,
@@ -105,24 +104,33 @@ struct TimelineState {
     /// The selected time. `None` for the newest.
     cursor: RwSignal<Option<Timestamp>>,
     /// The timeline and the time of the response. Bars of current contenders end at that time.
-    loaded: RwSignal<Option<(LockTimeline, Timestamp)>>,
-    error: RwSignal<Option<String>>,
-    running_requests: StoredValue<usize>,
+    loaded: Fetch<(LockTimeline, Timestamp)>,
     chart: NodeRef<Div>,
     dragged: StoredValue<bool>,
 }
 
 impl TimelineState {
-    fn new(clock: Clock, history: History) -> Self {
-        let now = untrack(|| clock.present());
+    fn new(path: String) -> Self {
+        let router = expect_context::<Router>();
+        let clock = expect_context::<Stream>().clock;
+        let now = move || untrack(|| clock.present());
+        let range = RwSignal::new(TimeRange::ending_at(now(), HOUR_MS / 4));
+
+        let loaded = use_fetch(
+            move || Some((router.cluster(), path.clone(), range.get())),
+            move |(cluster, path, range)| async move {
+                sleep(LOAD_DELAY).await;
+                let timeline = api::lock_timeline(&cluster, &path, range, MAX_CONTENDERS).await?;
+                Ok((timeline, now()))
+            },
+        );
+
         Self {
             clock,
-            history,
-            range: RwSignal::new(TimeRange::ending_at(now, HOUR_MS / 4)),
+            history: expect_context(),
+            range,
             cursor: RwSignal::new(None),
-            loaded: RwSignal::new(None),
-            error: RwSignal::new(None),
-            running_requests: StoredValue::new(0),
+            loaded,
             chart: NodeRef::new(),
             dragged: StoredValue::new(false),
         }
@@ -130,27 +138,6 @@ impl TimelineState {
 
     fn now(self) -> Timestamp {
         untrack(|| self.clock.present())
-    }
-
-    fn load(self, cluster: String, path: String, range: TimeRange) {
-        self.running_requests.update_value(|running| *running += 1);
-        spawn_local(async move {
-            let response = api::lock_timeline(&cluster, &path, range, MAX_CONTENDERS).await;
-            let _ = self
-                .running_requests
-                .try_update_value(|running| *running -= 1);
-            if self.range.try_get_untracked() != Some(range) {
-                return;
-            }
-
-            match response {
-                Ok(timeline) => {
-                    self.error.set(None);
-                    self.loaded.set(Some((timeline, self.now())));
-                }
-                Err(error) => self.error.set(Some(error.message())),
-            }
-        });
     }
 
     /// The range never ends in the future.
@@ -200,10 +187,14 @@ impl TimelineState {
         self.history.open(untrack(|| self.selected()));
     }
 
-    /// Reads the loaded timeline. Reactive.
+    /// Reads the loaded timeline, which stays while another range is loading. Reactive.
     fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
-        self.loaded
-            .with(|loaded| loaded.as_ref().map(|(timeline, at)| read(timeline, *at)))
+        self.loaded.last_value(|(timeline, at)| read(timeline, *at))
+    }
+
+    /// Reactive.
+    fn error(self) -> Option<String> {
+        self.loaded.last_error().map(|error| error.message())
     }
 
     fn gaps(self) -> Vec<(f64, f64)> {
@@ -220,37 +211,30 @@ impl TimelineState {
 
 pub(super) fn lock_timeline(path: String) -> AnyView {
     let router = expect_context::<Router>();
-    let clock = expect_context::<Stream>().clock;
-    let state = TimelineState::new(clock, expect_context::<History>());
-    Effect::new(move || match clock.moment.get() {
+    let state = TimelineState::new(path);
+
+    Effect::new(move || match state.clock.moment.get() {
         Some(moment) => state.select(moment),
         None => state.show_latest(),
-    });
-    Effect::new(move || {
-        let cluster = router.cluster();
-        let path = path.clone();
-        let range = state.range.get();
-        let load = move || state.load(cluster, path, range);
-        scoped_timeout(load, LOAD_DELAY);
     });
 
     // Until a time is selected, the chart follows the present. Longer ranges take the server too long.
     let refresh = move || {
         let is_cheap = state.range.get_untracked().span_ms() <= DAY_MS;
-        let is_idle = state.running_requests.get_value() == 0;
+        let is_idle = !untrack(|| state.loaded.is_running());
         if is_cheap && is_idle && state.cursor.get_untracked().is_none() && !document().hidden() {
             state.show_latest();
         }
     };
-
     scoped_interval(refresh, REFRESH_INTERVAL);
+
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
 
     // Keep the chart while other data arrives, because it has the focus.
     let content = Memo::new(move |_| {
         let is_empty = state.with(|timeline, _| timeline.contenders.is_empty());
         match (is_empty, router.option("as", &FORMS)) {
-            (None, _) => state.error.get().map_or(Content::Loading, Content::Failed),
+            (None, _) => state.error().map_or(Content::Loading, Content::Failed),
             (Some(_), false) => Content::Chart,
             (Some(false), true) => Content::Table,
             (Some(true), true) => Content::EmptyTable,
@@ -266,10 +250,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     };
 
     let outdated = move || {
-        let error = state
-            .error
-            .get()
-            .filter(|_| state.loaded.with(Option::is_some))?;
+        let error = state.with(|_, _| state.error())??;
         Some(
             view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
         )

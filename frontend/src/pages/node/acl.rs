@@ -13,7 +13,7 @@ use crate::components::{
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
-use crate::state::{BulkJobs, BulkReview, Reviews, expected_node, use_view};
+use crate::state::{BulkJobs, BulkReview, Load, Reviews, expected_node, use_view};
 use crate::text;
 
 const ADMIN: u32 = 16;
@@ -36,9 +36,9 @@ const GRANTEES: [(&str, &str, &str); 5] = [
 
 pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let entries = move || {
-        fetched.with(|fetched| match fetched {
-            None => ().into_any(),
-            Some(Err(error)) => {
+        fetched.with(|load| match load {
+            Load::Pending => ().into_any(),
+            Load::Failed(error) => {
                 let class = if error.code().is_some() {
                     "quiet footnote"
                 } else {
@@ -46,13 +46,13 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
                 };
                 view! { <p class=class>{error.message()}</p> }.into_any()
             }
-            Some(Ok(Node { acl: None, .. })) => footnote("Unknown."),
-            Some(Ok(Node { acl: Some(acl), .. })) => access_list(acl).into_any(),
+            Load::Ready(Node { acl: None, .. }) => footnote("Unknown."),
+            Load::Ready(Node { acl: Some(acl), .. }) => access_list(acl).into_any(),
         })
     };
 
     let opened = RwSignal::new(None::<OpenedAcl>);
-    let current = move || fetched.with(|fetched| OpenedAcl::of(fetched.as_ref()?.as_ref().ok()?));
+    let current = move || fetched.value(OpenedAcl::of).flatten();
     let path = move || Some(current()?.znode.path);
     let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
     let edit = action_button(EDIT_ACL, path, path, unknown, move |_| {

@@ -29,9 +29,20 @@ pub(super) fn data_section(
     edit_button: AnyView,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
-    let stored = move || match fetched.read().as_ref() {
-        Some(Ok(node)) => stored_data(node),
-        _ => node.read().as_ref().map(stored_data).unwrap_or_default(),
+
+    // The stream is faster, but has only the beginning of large data.
+    let stored = move || {
+        let streamed = node.read();
+        let is_outdated = |fetched: &Node| {
+            let complete = streamed.as_ref().filter(|node| !node.truncated);
+            complete.is_some_and(|node| node.stat.mzxid > fetched.stat.mzxid)
+        };
+
+        fetched
+            .value(|node| (!is_outdated(node)).then(|| stored_data(node)))
+            .flatten()
+            .or_else(|| streamed.as_ref().map(stored_data))
+            .unwrap_or_default()
     };
 
     let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));

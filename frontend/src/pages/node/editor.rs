@@ -6,9 +6,10 @@ use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::{Action, Bytes, Node};
+use zooscope_protocol::{Action, Bytes, Node, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
+use crate::api::ApiError;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT, action_button, button, data_diff, dynamic, footnote, latest, level_mark, when,
@@ -16,7 +17,7 @@ use crate::components::{
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::pages::node::FetchedNode;
 use crate::router::{Router, encode};
-use crate::state::{ClusterState, Permissions, Reviews, expected_node};
+use crate::state::{ClusterState, Fetch, Load, Permissions, Reviews, expected_node, use_fetch};
 use crate::{api, text};
 
 #[derive(Clone, Copy)]
@@ -29,7 +30,7 @@ pub(super) struct Editor {
     /// The newest version with all of its data.
     current: Memo<Option<Node>>,
     /// The author of the newest version, if it was saved with this console.
-    author: RwSignal<Option<String>>,
+    author: Fetch<Option<String>>,
     draft: RwSignal<Draft>,
     is_edited: Memo<bool>,
     /// `None` if the znode has not changed since the user started to edit it.
@@ -50,9 +51,7 @@ impl Editor {
         let choices = RwSignal::new(Vec::<Choice>::new());
 
         let current = latest(move || {
-            let fetched = fetched.read();
-            let node = fetched.as_ref()?.as_ref().ok()?;
-            (is_open.get() && !node.truncated).then(|| node.clone())
+            fetched.value(|node| (is_open.get() && !node.truncated).then(|| node.clone()))?
         });
 
         let is_edited = Memo::new(move |_| {
@@ -98,7 +97,21 @@ impl Editor {
             }
         });
 
-        let author = RwSignal::new(None);
+        let replaced_version = move || {
+            let current = current.read();
+            let node = current
+                .as_ref()
+                .filter(|_| is_edited.get() && merge.with(Option::is_some))?;
+
+            Some(Version {
+                cluster: router.cluster(),
+                path: node.path.clone(),
+                czxid: node.stat.czxid,
+                number: node.stat.version - 1,
+            })
+        };
+        let author = use_fetch(replaced_version, Version::replaced_by);
+
         let reviewed = RwSignal::new(None);
         let editor = Self {
             router,
@@ -137,9 +150,7 @@ impl Editor {
 
         if self.reviewed.read_untracked().as_ref() == Some(&node.data.0) {
             self.close();
-        } else if self.is_edited.get_untracked() {
-            self.find_author(&node);
-        } else {
+        } else if !self.is_edited.get_untracked() {
             self.draft.set(Draft::new(&node.data.0));
             self.original.set(Some(node));
         }
@@ -151,39 +162,6 @@ impl Editor {
         self.draft.set(Draft::default());
         self.choices.set(Vec::new());
         self.reviewed.set(None);
-    }
-
-    /// The audit log knows who changed the previous version.
-    fn find_author(self, node: &Node) {
-        self.author.set(None);
-        let path = node.path.clone();
-        let previous = (node.stat.czxid, node.stat.version - 1);
-        let Some(route) = self.router.route_untracked() else {
-            return;
-        };
-
-        let filters = format!(
-            "&kind=set_data&cluster={}&path={}",
-            encode(&route.cluster, false),
-            encode(path.as_str(), true)
-        );
-
-        spawn_local(async move {
-            let entries = api::audit(&filters, None, 20)
-                .await
-                .map(|page| page.items)
-                .unwrap_or_default();
-
-            let entry = entries.into_iter().find(|entry| {
-                let changed = entry
-                    .identity
-                    .map(|identity| (identity.czxid, identity.version));
-                changed == Some(previous)
-                    && entry.path.as_deref() == Some(path.as_str())
-                    && !matches!(entry.outcome.as_deref(), Some("refused" | "denied"))
-            });
-            let _ = self.author.try_set(entry.map(|entry| entry.who));
-        });
     }
 
     fn review(self, reviews: Reviews) {
@@ -203,26 +181,44 @@ impl Editor {
     }
 }
 
+/// One version of the data of a znode.
+#[derive(Clone, PartialEq)]
+struct Version {
+    cluster: String,
+    path: ZnodePath,
+    czxid: Zxid,
+    number: i32,
+}
+
+impl Version {
+    /// The user who overwrote this version, if the audit log has it.
+    async fn replaced_by(self) -> Result<Option<String>, ApiError> {
+        let filters = format!(
+            "&kind=set_data&cluster={}&path={}",
+            encode(&self.cluster, false),
+            encode(self.path.as_str(), true)
+        );
+        let page = api::audit(&filters, None, 20).await?;
+
+        let entry = page.items.into_iter().find(|entry| {
+            let changed = entry
+                .identity
+                .map(|identity| (identity.czxid, identity.version));
+
+            changed == Some((self.czxid, self.number))
+                && entry.path.as_deref() == Some(self.path.as_str())
+                && !matches!(entry.outcome.as_deref(), Some("refused" | "denied"))
+        });
+        Ok(entry.map(|entry| entry.who))
+    }
+}
+
 /// `load_rest` loads all data if the panel shows only the beginning.
 pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
     let permissions = expect_context::<Permissions>();
-    let path = move || {
-        editor
-            .fetched
-            .read()
-            .as_ref()?
-            .as_ref()
-            .ok()
-            .map(|node| node.path.clone())
-    };
+    let path = move || editor.fetched.value(|node| node.path.clone());
 
-    let disabled_reason = move || {
-        let fetched = editor.fetched.read();
-        let node = match fetched.as_ref() {
-            None => return Some("The data is not loaded yet.".to_owned()),
-            Some(Err(error)) => return Some(error.message()),
-            Some(Ok(node)) => node,
-        };
+    let reason_of = move |node: &Node| {
         let masked = || permissions.disabled_reason(node.path.as_str(), "data");
         if !node.readable {
             return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
@@ -238,6 +234,14 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
         let is_large =
             usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
         is_large.then(|| text::TOO_LARGE_TO_EDIT.to_owned())
+    };
+
+    let disabled_reason = move || {
+        editor.fetched.with(|load| match load {
+            Load::Pending => Some("The data is not loaded yet.".to_owned()),
+            Load::Failed(error) => Some(error.message()),
+            Load::Ready(node) => reason_of(node),
+        })
     };
 
     action_button(EDIT, path, path, disabled_reason, move |_| {

@@ -6,12 +6,11 @@ use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
-use crate::browser::latest_response;
 use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
 use crate::format::truncated_text;
 use crate::pages::node::FetchedNode;
 use crate::router::Router;
-use crate::state::expected_node;
+use crate::state::{Load, expected_node, use_fetch};
 use crate::text;
 
 /// More would slow down the page.
@@ -26,21 +25,23 @@ pub(super) fn values_section(
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let selected = Memo::new(move |_| router.query("change").parse::<Zxid>().ok());
-    let values = RwSignal::new(None::<Result<Vec<ZnodeValue>, ApiError>>);
-    let load = latest_response(values);
-    Effect::new(move || {
-        let exists = fetched.with(|fetched| matches!(fetched, Some(Ok(_))));
+
+    let key = move || {
+        let exists = fetched.value(|_| ()).is_some();
         let is_needed = exists || (is_deleted.get() && selected.get().is_some());
-        let (Some(route), path) = (router.route_untracked().filter(|_| is_needed), path.clone())
-        else {
-            return;
-        };
-        load(async move { Some(api::earlier_values(&route.cluster, &path).await) });
+        is_needed.then(|| (router.cluster(), path.clone(), exists))
+    };
+
+    let version = Memo::new(move |_| fetched.value(|node| node.stat.mzxid));
+    let values = use_fetch(key, move |(cluster, path, _)| {
+        version.with(|_| ());
+        async move { api::earlier_values(&cluster, &path).await }
     });
+    let is_pending = move || values.with(|load| matches!(load, Load::Pending));
 
     // Scroll only once, because the changes are rendered again when the znode changes.
     Effect::new(move |shown: Option<Option<Zxid>>| {
-        let selected = selected.get().filter(|_| values.with(Option::is_some));
+        let selected = selected.get().filter(|_| !is_pending());
         if selected.is_some() && selected != shown.flatten() {
             request_animation_frame(|| {
                 if let Some(change) = document().get_element_by_id(SELECTED_ID) {
@@ -53,32 +54,34 @@ pub(super) fn values_section(
     });
 
     let content = move || {
-        let node = fetched.with(|fetched| fetched.as_ref()?.as_ref().ok().cloned());
-        let node = node.filter(|_| !is_deleted.get());
+        let node = fetched.value(Node::clone).filter(|_| !is_deleted.get());
         let selected = selected.get();
         if node.is_none() && selected.is_none() {
             return None;
         }
-        changes(node, values.get()?, selected)
+
+        values.with(|load| match load {
+            Load::Pending => None,
+            Load::Failed(error) => changes(node, &[], Some(error), selected),
+            Load::Ready(earlier) => changes(node, earlier, None, selected),
+        })
     };
+
     dynamic(content)
 }
 
 fn changes(
     node: Option<Node>,
-    values: Result<Vec<ZnodeValue>, ApiError>,
+    earlier: &[ZnodeValue],
+    error: Option<&ApiError>,
     selected: Option<Zxid>,
 ) -> Option<AnyView> {
-    let (earlier, error) = match values {
-        Ok(earlier) => (earlier, None),
-        Err(error) => (Vec::new(), Some(error)),
-    };
     let all: Vec<ZnodeValue> = node
         .as_ref()
         .filter(|node| node.stat.is_known())
         .map(current_value)
         .into_iter()
-        .chain(earlier)
+        .chain(earlier.iter().cloned())
         .collect();
 
     // Each value with the one that it replaced.

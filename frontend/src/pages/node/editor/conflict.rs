@@ -36,7 +36,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         let current = current.as_ref()?.stat;
         let title = if original.czxid == current.czxid {
             text::saved_meanwhile(
-                editor.author.read().as_deref(),
+                editor.author.value(Option::clone).flatten().as_deref(),
                 current.version,
                 original.version,
             )
