@@ -44,6 +44,7 @@ use crate::auth::authenticator::Cookies;
 use crate::auth::freeze::FreezeSwitch;
 use crate::auth::policy::RateLimit;
 use crate::auth::{Authenticator, Authorizer};
+use crate::clock::Clock;
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
@@ -214,7 +215,8 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
-    let retention = Arc::new(RetentionClock::open(&config.data_dir));
+    let clock = Clock::new(clock::now);
+    let retention = Arc::new(RetentionClock::open(&config.data_dir, clock.clone()));
     let authorizer = Arc::new(authorizer(&config)?);
     let cookies = Cookies::open(
         config.listen.uses_https(),
@@ -246,7 +248,8 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let mut mirrors = HashMap::new();
 
     for cluster in &config.clusters {
-        let (writer, mirror) = mirror::create(cluster, &config.limits, config.thresholds);
+        let (writer, mirror) =
+            mirror::create(cluster, &config.limits, config.thresholds, clock.clone());
         recipes.add_mirror(mirror.clone());
         mirrors.insert(cluster.name.clone(), mirror.clone());
 

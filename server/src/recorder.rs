@@ -31,7 +31,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timest
 
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use self::writer::RecordingThread;
-use crate::clock;
+use crate::clock::Clock;
 use crate::config::{self, Config};
 use crate::mirror::Mirror;
 use crate::retention::RetentionClock;
@@ -53,6 +53,7 @@ const MAX_READERS: usize = 2;
 pub struct Recorder {
     folder: PathBuf,
     limits: config::History,
+    clock: Clock,
     retention: Arc<RetentionClock>,
     periods: Arc<Mutex<Periods>>,
     readers: Arc<Semaphore>,
@@ -84,6 +85,7 @@ impl Recorder {
             periods: Arc::new(Mutex::new(periods)),
             folder,
             limits: config.history,
+            clock: mirror.clock().clone(),
             retention: retention.clone(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             cache: Mutex::default(),
@@ -194,7 +196,7 @@ impl Recorder {
         lock: Option<ZnodePath>,
         is_visible: impl Fn(&ZnodePath) -> bool + Send + 'static,
     ) -> Result<Option<Timestamp>, Refusal> {
-        let mut files = self.periods.lock().readable_files(clock::now());
+        let mut files = self.periods.lock().readable_files(self.clock.now());
         match direction {
             Direction::Next => files.retain(|file| file.until > from),
             Direction::Previous => {
@@ -233,7 +235,7 @@ impl Recorder {
 
         // Right after the start there is no file yet.
         self.wait_until_written(Timestamp::default()).await;
-        let files = self.periods.lock().readable_files(clock::now());
+        let files = self.periods.lock().readable_files(self.clock.now());
 
         let records = self.read(move |periods| {
             let mut records = LockRecords::new(lock.clone(), from, to);
@@ -289,7 +291,7 @@ impl Recorder {
 
     /// The file that describes a time.
     async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
-        if at > clock::now() {
+        if at > self.clock.now() {
             return Err(Refusal::new(
                 RefusalCode::BadRequest,
                 "`at` is in the future",

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use zooscope_protocol::Timestamp;
 
-use crate::clock::{self, ClockReading};
+use crate::clock::{Clock, ClockReading};
 use crate::storage::write_atomic;
 use crate::telemetry::error_chain;
 
@@ -22,20 +22,22 @@ const MAX_SPEED: i64 = 2;
 #[derive(Debug)]
 pub struct RetentionClock {
     path: PathBuf,
+    wall_clock: Clock,
     last: Mutex<ClockReading>,
 }
 
 impl RetentionClock {
     /// Continues at the time that is saved in the data folder. Only a folder without one trusts the wall clock.
-    pub fn open(data_dir: &Path) -> Self {
+    pub fn open(data_dir: &Path, wall_clock: Clock) -> Self {
         let path = data_dir.join(FILE);
         let saved = std::fs::read_to_string(&path)
             .ok()
             .and_then(|text| text.trim().parse().ok());
-        let time = saved.unwrap_or_else(clock::now);
+        let time = saved.unwrap_or_else(|| wall_clock.now());
 
         let clock = Self {
             path,
+            wall_clock,
             last: Mutex::new(ClockReading {
                 instant: Instant::now(),
                 time,
@@ -49,7 +51,7 @@ impl RetentionClock {
 
     /// Never later than the wall clock.
     pub fn now(&self) -> Timestamp {
-        let now = ClockReading::now();
+        let now = self.wall_clock.read();
         self.advance(now).min(now.time)
     }
 
@@ -87,7 +89,7 @@ impl RetentionClock {
     }
 
     fn save(&self) {
-        let time = self.advance(ClockReading::now());
+        let time = self.advance(self.wall_clock.read());
         if let Err(error) = write_atomic(&self.path, format!("{time}\n").as_bytes()) {
             tracing::warn!(error = %error_chain(&error), "cannot save the retention clock");
         }
@@ -100,6 +102,10 @@ mod tests {
 
     const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1_000;
 
+    fn wall_clock() -> Clock {
+        Clock::new(|| Timestamp(50 * YEAR_MS))
+    }
+
     #[test]
     fn clock_follows_jumps_slowly() {
         let instant = Instant::now();
@@ -109,6 +115,7 @@ mod tests {
         });
         let clock = RetentionClock {
             path: PathBuf::new(),
+            wall_clock: wall_clock(),
             last,
         };
 
@@ -135,15 +142,15 @@ mod tests {
     #[test]
     fn restart_continues_at_the_saved_time() {
         let folder = tempfile::tempdir().unwrap();
-        drop(RetentionClock::open(folder.path()));
+        drop(RetentionClock::open(folder.path(), wall_clock()));
         assert!(
             folder.path().join(FILE).exists(),
             "a crash must not lose the first reading"
         );
 
-        let year_ago = Timestamp(clock::now().0 - YEAR_MS);
+        let year_ago = Timestamp(wall_clock().now().0 - YEAR_MS);
         std::fs::write(folder.path().join(FILE), year_ago.to_string()).unwrap();
-        let now = RetentionClock::open(folder.path()).now();
+        let now = RetentionClock::open(folder.path(), wall_clock()).now();
         assert!(
             now >= year_ago && year_ago.millis_until(now) < 3_600_000,
             "{now}"

@@ -266,7 +266,7 @@ impl SessionPoller {
     /// If some servers are slow, the answers of the others are published in the meantime.
     async fn query_sessions(&mut self) {
         self.refresh_members().await;
-        let now = ClockReading::now();
+        let now = self.mirror.clock().read();
         self.sessions_at = Some(now);
 
         let unreadable = self.start_owners_query();
@@ -281,16 +281,16 @@ impl SessionPoller {
 
         loop {
             tokio::select! {
-                            next = queries.next() => {
-                                let Some((index, answer)) = next else { break };
-                                answers[index] = answer;
-                            }
-                            () = sleep_until((now.instant + PARTIAL_RESULTS_AFTER).into()), if !is_published => {
-                                is_published = true;
-            self.store_answers(&answers);
-                                self.publish();
-                            }
-                        }
+                next = queries.next() => {
+                    let Some((index, answer)) = next else { break };
+                    answers[index] = answer;
+                }
+                () = sleep_until((now.instant + PARTIAL_RESULTS_AFTER).into()), if !is_published => {
+                    is_published = true;
+                    self.store_answers(&answers);
+                    self.publish();
+                }
+            }
         }
 
         drop(queries);
@@ -324,14 +324,14 @@ impl SessionPoller {
             &self.answers,
             is_complete,
             self.own.as_ref(),
-            ClockReading::now(),
+            self.mirror.clock().read(),
         );
         let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
         self.store_owners(dump.map(|dump| dump.owners.clone()).unwrap_or_default());
     }
 
     async fn query_watches(&mut self, locks: Vec<ZnodePath>) {
-        let now = ClockReading::now();
+        let now = self.mirror.clock().read();
         self.watches_at = Some(now.instant);
         let filter = WatchFilter {
             chroot: self.chroot.clone(),
@@ -392,7 +392,7 @@ impl SessionPoller {
 
     fn start_owners_query(&mut self) -> OwnerFilter {
         self.demand.clear_owners_request();
-        self.owners_at = Some(ClockReading::now());
+        self.owners_at = Some(self.mirror.clock().read());
         OwnerFilter {
             chroot: self.chroot.clone(),
             tree: self.mirror.current().tree.clone(),

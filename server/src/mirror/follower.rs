@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_model::{SessionReport, Tree, diff};
 use zooscope_protocol::{
-    ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, ZnodePath, Zxid,
+    ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
 };
 
 use super::health::{Health, catch_up, probe_health};
@@ -22,7 +22,6 @@ use super::rollback::has_older_znode;
 use super::throttle::ReadLimits;
 use super::updater::Updater;
 use super::{Mirror, Writer};
-use crate::clock;
 use crate::config::Cluster;
 use crate::session_info::Demand;
 use crate::zookeeper::{
@@ -99,7 +98,9 @@ impl Follower {
                     self.warn("cannot connect to ZooKeeper", &error);
                     let (status, cause) = self.describe_error(&error);
                     self.writer.set_status(status, Some(cause));
-                    tokio::time::sleep(reconnect_pause(attempt)).await;
+
+                    let now = self.writer.mirror.clock().now();
+                    tokio::time::sleep(reconnect_pause(attempt, now)).await;
                     attempt = attempt.saturating_add(1);
                 }
             }
@@ -118,7 +119,10 @@ impl Follower {
         let root = ZnodePath::root();
         retry_throttled(|| session.data(&root)).await?;
 
-        let reader = Arc::new(Reader::new(session.clone(), ReadLimits::new(&self.cluster)));
+        let limits = ReadLimits::new(&self.cluster);
+        let clock = self.writer.mirror.clock().clone();
+        let reader = Arc::new(Reader::new(session.clone(), limits, clock));
+
         let mut tasks = Vec::new();
         let fallback = match self.set_watch(&session).await? {
             Ok(watch) => {
@@ -231,7 +235,7 @@ impl Follower {
         }
 
         let started = Instant::now();
-        let scanned_at = clock::now();
+        let scanned_at = self.writer.mirror.clock().now();
         let writer = &mut self.writer;
         let before = writer.tree.clone();
         let mut reported_at = started;
@@ -299,7 +303,7 @@ impl Follower {
             ));
 
             self.writer.info.rollback = Some(Rollback {
-                at: clock::now(),
+                at: self.writer.mirror.clock().now(),
                 from,
                 to,
             });
@@ -395,9 +399,9 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
 }
 
 /// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
-fn reconnect_pause(attempt: u32) -> Duration {
+fn reconnect_pause(attempt: u32, now: Timestamp) -> Duration {
     let doubled = MIN_RECONNECT_PAUSE.saturating_mul(2_u32.saturating_pow(attempt));
-    let jitter = 0.75 + (clock::now().0 & 0xff) as f64 / 512.0;
+    let jitter = 0.75 + (now.0 & 0xff) as f64 / 512.0;
     doubled.min(MAX_RECONNECT_PAUSE).mul_f64(jitter)
 }
 
@@ -407,8 +411,11 @@ mod tests {
 
     #[test]
     fn reconnect_pauses_grow_to_a_limit() {
-        assert!(reconnect_pause(0) < Duration::from_millis(400));
-        assert!(reconnect_pause(3) > reconnect_pause(0));
-        assert!(reconnect_pause(u32::MAX) <= Duration::from_millis(2_500));
+        let shortest = |attempt| reconnect_pause(attempt, Timestamp(0));
+        let longest = |attempt| reconnect_pause(attempt, Timestamp(0xff));
+
+        assert!(longest(0) < Duration::from_millis(400));
+        assert!(shortest(3) > longest(0));
+        assert!(longest(u32::MAX) <= Duration::from_millis(2_500));
     }
 }

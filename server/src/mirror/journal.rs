@@ -8,21 +8,23 @@ use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::view;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
 
-use crate::clock;
+use crate::clock::Clock;
 
 /// Events are numbered without gaps, so a reader notices what it missed.
 #[derive(Debug)]
 pub struct Journal {
     capacity: usize,
+    clock: Clock,
     events: Mutex<VecDeque<Event>>,
     newest: watch::Sender<u64>,
 }
 
 impl Journal {
     /// Keeps the newest `capacity` events, at least one.
-    pub fn new(capacity: usize) -> Self {
+    pub fn new(capacity: usize, clock: Clock) -> Self {
         Self {
             capacity: capacity.max(1),
+            clock,
             events: Mutex::default(),
             newest: watch::Sender::new(0),
         }
@@ -67,7 +69,7 @@ impl Journal {
         if events.len() == self.capacity {
             events.pop_front();
         }
-        events.push_back(event(seq, clock::now()));
+        events.push_back(event(seq, self.clock.now()));
         // Before the lock is released, so that the numbers are announced in order.
         self.newest.send_replace(seq);
     }
@@ -138,7 +140,7 @@ mod tests {
 
     #[test]
     fn dropped_events_are_counted() {
-        let journal = Journal::new(3);
+        let journal = Journal::new(3, Clock::new(Timestamp::default));
         for n in 1..=5 {
             let path = ZnodePath::parse(&format!("/q/{n}")).unwrap();
             journal.record_change(EventKind::Created, path, None, Zxid::default());

@@ -62,7 +62,7 @@ impl Poller {
             passes.tick().await;
 
             // A cursor instead of an iterator, so that a long pass keeps no old tree in memory.
-            let started = clock::now();
+            let started = self.mirror.clock().now();
             let root = ZnodePath::root();
             let mut cursor = Some(root.clone());
 

@@ -15,7 +15,7 @@ use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
-use crate::clock;
+use crate::clock::Clock;
 use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
@@ -34,6 +34,7 @@ pub struct Reader {
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
     limits: ReadLimits,
+    clock: Clock,
     in_flight: Semaphore,
     throttle: Mutex<Throttle>,
     sizer: Mutex<BatchSizer>,
@@ -55,7 +56,7 @@ pub(super) struct Listing {
 }
 
 impl Reader {
-    pub(super) fn new(session: SessionHandle, limits: ReadLimits) -> Self {
+    pub(super) fn new(session: SessionHandle, limits: ReadLimits, clock: Clock) -> Self {
         let max_reads = if session.has_multi_read() {
             MAX_READS
         } else {
@@ -67,6 +68,7 @@ impl Reader {
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
             limits,
+            clock,
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
             throttle: Mutex::new(Throttle::new(limits)),
             sizer: Mutex::new(BatchSizer {
@@ -307,7 +309,7 @@ impl Reader {
             }
         }
 
-        Ok(Some(Record::private(path, None, clock::now())))
+        Ok(Some(Record::private(path, None, self.clock.now())))
     }
 }
 

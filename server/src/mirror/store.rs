@@ -13,7 +13,7 @@ use zooscope_protocol::{
 };
 
 use super::{EarlierValues, Journal, Reader};
-use crate::clock;
+use crate::clock::Clock;
 use crate::config::{Cluster, Limits};
 use crate::zookeeper::{Error, SessionHandle};
 
@@ -26,6 +26,7 @@ pub struct Mirror {
 
 #[derive(Debug)]
 struct MirrorState {
+    clock: Clock,
     revisions: watch::Sender<Arc<Revision>>,
     recorder: OnceLock<SyncSender<Arc<Revision>>>,
     /// Held while the next revision is made from the newest one. Readers don't wait for it.
@@ -68,8 +69,13 @@ pub struct Writer {
 }
 
 /// Creates the mirror of a cluster, and its only writer.
-pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Writer, Mirror) {
-    let now = clock::now();
+pub fn create(
+    cluster: &Cluster,
+    limits: &Limits,
+    thresholds: Thresholds,
+    clock: Clock,
+) -> (Writer, Mirror) {
+    let now = clock.now();
     let info = ClusterInfo {
         name: cluster.name.clone(),
         connect: cluster.mirror_access.connect.to_string(),
@@ -85,11 +91,12 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         revisions: sender,
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
-        journal: Journal::new(limits.journal_events),
+        journal: Journal::new(limits.journal_events, clock.clone()),
         values: EarlierValues::new(limits.values_mib * 1024 * 1024),
         reader: Mutex::default(),
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
+        clock,
     };
     let mirror = Mirror {
         state: Arc::new(state),
@@ -126,6 +133,10 @@ impl Mirror {
         }
     }
 
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.state.clock
+    }
+
     pub fn journal(&self) -> &Journal {
         &self.state.journal
     }
@@ -156,7 +167,7 @@ impl Mirror {
                 .state
                 .last_answer
                 .lock()
-                .map(|at| at.millis_until(clock::now())),
+                .map(|at| at.millis_until(self.clock().now())),
             scan_ms: self
                 .state
                 .scan_duration
@@ -174,7 +185,7 @@ impl Mirror {
 
     /// Records that the tree was up to date `lag` ago.
     pub(super) fn record_answer(&self, lag: Duration) {
-        *self.state.last_answer.lock() = Some(clock::ago(lag));
+        *self.state.last_answer.lock() = Some(self.clock().ago(lag));
     }
 
     pub(super) fn record_scan(&self, duration: Duration) {
@@ -227,7 +238,7 @@ impl Mirror {
                     .get(path)
                     .filter(|znode| !znode.stat().is_known());
                 Ok(known.map_or_else(
-                    || Record::private(path, None, clock::now()).stat,
+                    || Record::private(path, None, self.clock().now()).stat,
                     |znode| *znode.stat(),
                 ))
             }
@@ -255,7 +266,7 @@ impl Mirror {
     pub fn declare(&self, declarations: &Arc<Declarations>) {
         self.publish(|newest| {
             (newest.declarations() != declarations)
-                .then(|| newest.with_declarations(declarations.clone(), clock::now()))
+                .then(|| newest.with_declarations(declarations.clone(), self.clock().now()))
         });
     }
 
@@ -299,7 +310,7 @@ impl Writer {
         }
 
         if self.info.status != status {
-            self.info.since = clock::now();
+            self.info.since = self.mirror.clock().now();
             let note = match &error {
                 Some(error) => format!("{}: {error}", describe_status(status)),
                 None => describe_status(status).to_owned(),
@@ -334,20 +345,21 @@ impl Writer {
 
         let published = self
             .mirror
-            .publish(|newest| Some(newest.next(tree, info, clock::now())));
+            .publish(|newest| Some(newest.next(tree, info, self.mirror.clock().now())));
         self.info.znodes = published.info.znodes;
     }
 
     pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
         self.mirror.publish(|newest| {
             (*newest.session_report != *report)
-                .then(|| newest.with_session_report(report, clock::now()))
+                .then(|| newest.with_session_report(report, self.mirror.clock().now()))
         });
     }
 
     /// Publishes time-dependent values, such as rates.
     pub(super) fn tick(&self) {
-        self.mirror.publish(|newest| newest.tick(clock::now()));
+        self.mirror
+            .publish(|newest| newest.tick(self.mirror.clock().now()));
     }
 }
 
@@ -398,7 +410,12 @@ mod tests {
             ..Flags::default()
         };
         let config = Config::load_for_reading(&flags).unwrap();
-        let (mut writer, mirror) = create(&config.clusters[0], &config.limits, config.thresholds);
+        let (mut writer, mirror) = create(
+            &config.clusters[0],
+            &config.limits,
+            config.thresholds,
+            Clock::new(Timestamp::default),
+        );
         let path = ZnodePath::parse("/a").unwrap();
 
         for (version, status) in (0..).zip([

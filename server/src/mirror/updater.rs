@@ -493,10 +493,11 @@ impl<'a> Updater<'a> {
         self.renew_child_watches();
 
         let before = self.writer.info.clone();
+        let now = self.writer.mirror.clock().now();
         let info = &mut self.writer.info;
         info.has_private_znodes = !self.private_parents.is_empty();
         info.rollback
-            .take_if(|rollback| rollback.at.millis_until(clock::now()) > ROLLBACK_NOTICE_MS);
+            .take_if(|rollback| rollback.at.millis_until(now) > ROLLBACK_NOTICE_MS);
 
         if *info == before {
             self.writer.tick()

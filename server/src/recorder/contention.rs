@@ -375,7 +375,7 @@ mod tests {
 
     fn database() -> (tempfile::TempDir, SummaryDatabase) {
         let folder = tempfile::tempdir().unwrap();
-        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
         (folder, database)
     }
 

@@ -547,7 +547,7 @@ mod tests {
 
         let mut run = Simulation::new();
         assert_eq!(run.run(12, &findings).len(), 2);
-        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
         let changes = run.incidents.take_unsaved();
         let visibility = Visibility::default();
         assert!(

@@ -64,7 +64,7 @@ impl Monitor {
         alerts: Arc<Alerts>,
         retention: Arc<RetentionClock>,
     ) -> rusqlite::Result<Self> {
-        let database = SummaryDatabase::open(&config.data_dir, cluster)?;
+        let database = SummaryDatabase::open(&config.data_dir, cluster, mirror.clock())?;
         let queue_threshold = Duration::from_secs(config.thresholds.queue);
 
         let records = database.read(incidents::read).unwrap_or_else(|error| {
@@ -76,7 +76,7 @@ impl Monitor {
             Vec::new()
         });
 
-        let incidents = Incidents::load(records, queue_threshold, ClockReading::now());
+        let incidents = Incidents::load(records, queue_threshold, mirror.clock().read());
         Ok(Self {
             cluster: cluster.to_owned(),
             mirror,
@@ -104,7 +104,7 @@ impl Monitor {
 
     fn observe(&self) {
         let revision = self.mirror.current();
-        let now = ClockReading::now();
+        let now = self.mirror.clock().read();
         let mut sampling = self.sampling.lock();
         if revision.info.status != ClusterStatus::Live {
             return;
@@ -207,8 +207,9 @@ impl Monitor {
         query: &ContentionQuery,
         is_visible: impl Fn(&ZnodePath) -> bool,
     ) -> rusqlite::Result<ContentionMap> {
+        let now = self.mirror.clock().now();
         self.database
-            .read(|connection| contention_map(connection, query, clock::now(), &is_visible))
+            .read(|connection| contention_map(connection, query, now, &is_visible))
     }
 }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior};
 
 use super::periods::is_damage;
-use crate::clock;
+use crate::clock::Clock;
 use crate::storage::{create_private_folder, private_file};
 use crate::telemetry::error_chain;
 
@@ -33,6 +33,7 @@ CREATE TABLE IF NOT EXISTS damage (at INTEGER NOT NULL) STRICT;
 #[derive(Debug)]
 pub(super) struct SummaryDatabase {
     path: PathBuf,
+    clock: Clock,
     connection: Mutex<Connection>,
     /// Whether the last write failed. Only the first failure is logged.
     is_failing: AtomicBool,
@@ -41,11 +42,11 @@ pub(super) struct SummaryDatabase {
 
 impl SummaryDatabase {
     /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
-    pub(super) fn open(data_dir: &Path, cluster: &str) -> rusqlite::Result<Self> {
+    pub(super) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
         let opened = open_file(&path).or_else(|error| {
             if is_damage(&error) {
-                replace_file(&path)
+                replace_file(&path, clock)
             } else {
                 Err(error)
             }
@@ -59,10 +60,16 @@ impl SummaryDatabase {
 
         Ok(Self {
             path,
+            clock: clock.clone(),
             connection: Mutex::new(connection),
             is_failing: AtomicBool::new(false),
             was_replaced: AtomicBool::new(false),
         })
+    }
+
+    #[cfg(test)]
+    pub(super) fn for_tests(data_dir: &Path) -> Self {
+        Self::open(data_dir, "test", &Clock::new(Default::default)).unwrap()
     }
 
     pub(super) fn read<T>(
@@ -85,7 +92,7 @@ impl SummaryDatabase {
                 // Close the old file first, because SQLite then deletes the journal of that name.
                 *connection = open_in_memory()?;
                 self.was_replaced.store(true, Ordering::Relaxed);
-                *connection = replace_file(&self.path)?;
+                *connection = replace_file(&self.path, &self.clock)?;
                 work(&mut connection)
             }
             result => result,
@@ -134,7 +141,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
 }
 
 /// Renames a damaged file, and opens a new one.
-fn replace_file(path: &Path) -> rusqlite::Result<Connection> {
+fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
     tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
     std::fs::rename(path, path.with_extension("db.damaged")).ok();
 
@@ -144,7 +151,7 @@ fn replace_file(path: &Path) -> rusqlite::Result<Connection> {
     }
 
     let connection = open_file(path)?;
-    connection.execute("INSERT INTO damage (at) VALUES (?)", [clock::now().0])?;
+    connection.execute("INSERT INTO damage (at) VALUES (?)", [clock.now().0])?;
     Ok(connection)
 }
 
@@ -168,7 +175,7 @@ mod tests {
     fn damaged_file_is_replaced() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("history/test").join(FILE);
-        drop(SummaryDatabase::open(folder.path(), "test").unwrap());
+        drop(SummaryDatabase::for_tests(folder.path()));
 
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(
@@ -177,12 +184,12 @@ mod tests {
         );
 
         std::fs::write(&file, [7; 10_000]).unwrap();
-        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
         assert!(database.write(insert_path));
         assert!(file.with_extension("db.damaged").exists());
 
         drop(database);
-        let again = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let again = SummaryDatabase::for_tests(folder.path());
         let count = |connection: &Connection| {
             connection.query_row("SELECT count(*) FROM place", [], |row| row.get::<_, i64>(0))
         };
@@ -193,7 +200,7 @@ mod tests {
     fn unusable_folder_is_replaced_by_memory() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("history"), "a file").unwrap();
-        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
         assert!(database.write(insert_path));
     }
 }

@@ -19,7 +19,7 @@ use zooscope_protocol::{
 use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
-use crate::clock::{self, ClockReading};
+use crate::clock::ClockReading;
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
 use crate::storage::create_private_folder;
@@ -91,8 +91,9 @@ impl RecordingThread {
         revisions: Receiver<Arc<Revision>>,
     ) -> Self {
         let cause = "The console was not running.".to_owned();
+        let now = recorder.clock.read();
         let mut periods = recorder.periods.lock();
-        let last = periods.file_at(clock::now()).map(|file| file.until);
+        let last = periods.file_at(now.time).map(|file| file.until);
         periods.open_gap = last.map(|since| RecordingGap {
             since,
             until: None,
@@ -111,7 +112,7 @@ impl RecordingThread {
             recording: None,
             cause: Some(cause),
             next_attempt: Instant::now(),
-            last_tick: ClockReading::now(),
+            last_tick: now,
             ticks: 0,
             clients: HashMap::new(),
         }
@@ -127,7 +128,7 @@ impl RecordingThread {
                 Err(TryRecvError::Empty) => {
                     self.seen_until = self
                         .seen_until
-                        .max(Timestamp(clock::now().0 - MAX_DELAY_MS));
+                        .max(Timestamp(self.recorder.clock.now().0 - MAX_DELAY_MS));
                     std::thread::sleep(POLL_INTERVAL);
                 }
                 Err(TryRecvError::Disconnected) => break,
@@ -147,7 +148,9 @@ impl RecordingThread {
         // Revision numbers have no gaps unless the channel was full.
         let missed = revision.id.0.saturating_sub(self.newest.id.0 + 1);
         // The clock may have been set back since the revision was made.
-        self.seen_until = self.seen_until.max(revision.at.min(clock::now()));
+        self.seen_until = self
+            .seen_until
+            .max(revision.at.min(self.recorder.clock.now()));
         self.newest = revision;
         if let Err(error) = self.record(missed) {
             self.fail(&error);
@@ -432,7 +435,7 @@ impl RecordingThread {
         const MAX_DRIFT_MS: i64 = 1_000;
 
         let expected = self.last_tick.expected_time();
-        self.last_tick = ClockReading::now();
+        self.last_tick = self.recorder.clock.read();
         let drift = self.last_tick.time.0 - expected.0;
         if drift.abs() <= MAX_DRIFT_MS {
             return;
