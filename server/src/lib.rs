@@ -12,6 +12,7 @@ pub mod http_client;
 pub mod lease;
 pub mod metrics;
 pub mod mirror;
+pub mod options;
 pub mod quota;
 pub mod recipes;
 pub mod recorder;
@@ -248,18 +249,18 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let mut mirrors = HashMap::new();
 
     for cluster in &config.clusters {
-        let (writer, mirror) =
-            mirror::create(cluster, &config.limits, config.thresholds, clock.clone());
+        let options = Arc::new(config.cluster_options(cluster, recipes.declarations()));
+        let (writer, mirror) = mirror::create(&options, clock.clone());
         recipes.add_mirror(mirror.clone());
         mirrors.insert(cluster.name.clone(), mirror.clone());
 
         let demand = Demand::default();
-        let recorder = Recorder::start(&config, &mirror, &demand, &retention, &tasks, &stop);
+        let recorder = Recorder::start(&options, &mirror, &demand, &retention, &tasks, &stop);
         let (poller, session_reports) =
-            SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
+            SessionPoller::new(&options, mirror.clone(), demand.clone(), &metrics);
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
         tasks.spawn(mirror::follow(
-            cluster.clone(),
+            options.clone(),
             writer,
             demand.clone(),
             session_reports,
@@ -267,8 +268,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         ));
 
         let monitor = Monitor::open(
-            &config,
-            &cluster.name,
+            &options,
             mirror.clone(),
             demand.clone(),
             alerts.clone(),

@@ -104,8 +104,12 @@ impl Recipes {
         })
     }
 
+    pub fn declarations(&self) -> Arc<Declarations> {
+        self.active.lock().clone()
+    }
+
+    /// Publishes later changes to a mirror that was created with [`Self::declarations`].
     pub fn add_mirror(&mut self, mirror: Mirror) {
-        mirror.declare(&self.active.lock());
         self.mirrors.push(mirror);
     }
 

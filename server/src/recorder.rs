@@ -32,8 +32,8 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timest
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use self::writer::RecordingThread;
 use crate::clock::Clock;
-use crate::config::{self, Config};
 use crate::mirror::Mirror;
+use crate::options::{HistoryLimits, Options};
 use crate::retention::RetentionClock;
 use crate::session_info::Demand;
 use crate::telemetry;
@@ -52,7 +52,7 @@ const MAX_READERS: usize = 2;
 #[derive(Debug)]
 pub struct Recorder {
     folder: PathBuf,
-    limits: config::History,
+    limits: HistoryLimits,
     clock: Clock,
     retention: Arc<RetentionClock>,
     periods: Arc<Mutex<Periods>>,
@@ -62,20 +62,17 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Records the revisions of a mirror from now on, unless the configuration disables it.
+    /// Records the revisions of a mirror from now on, unless `keep_days` is 0.
     pub fn start(
-        config: &Config,
+        options: &Options,
         mirror: &Mirror,
         session_info: &Demand,
         retention: &Arc<RetentionClock>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
-        let folder = config
-            .data_dir
-            .join("history")
-            .join(&mirror.current().info.name);
-        let periods = if config.history.keep_days > 0 {
+        let folder = options.data_dir.join("history").join(&options.name);
+        let periods = if options.history.keep_days > 0 {
             Periods::load(&folder)
         } else {
             remove_files(&folder);
@@ -84,16 +81,16 @@ impl Recorder {
         let recorder = Arc::new(Self {
             periods: Arc::new(Mutex::new(periods)),
             folder,
-            limits: config.history,
+            limits: options.history,
             clock: mirror.clock().clone(),
             retention: retention.clone(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             cache: Mutex::default(),
         });
 
-        if config.history.keep_days > 0 {
+        if options.history.keep_days > 0 {
             let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
-            let masks = config.audit.masks.clone();
+            let masks = options.masks.clone();
             let writer = RecordingThread::new(
                 recorder.clone(),
                 mirror.clone(),

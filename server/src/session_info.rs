@@ -30,9 +30,9 @@ use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePa
 pub use demand::Demand;
 
 use crate::clock::ClockReading;
-use crate::config::Cluster;
 use crate::metrics::Metrics;
 use crate::mirror::Mirror;
+use crate::options::Options;
 use crate::zookeeper::Error;
 use demand::RequestedInfo;
 use ensemble::{Membership, PolledEnsemble};
@@ -103,18 +103,18 @@ struct DueQueries {
 impl SessionPoller {
     /// Also returns the receiver of its reports.
     pub fn new(
-        cluster: &Cluster,
+        options: &Arc<Options>,
         mirror: Mirror,
         demand: Demand,
         metrics: &Metrics,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
         let poller = Self {
-            chroot: cluster.mirror_access.connect.chroot().clone(),
+            chroot: options.access.connect.chroot().clone(),
             mirror,
             demand,
             reports,
-            ensemble: PolledEnsemble::new(cluster, metrics),
+            ensemble: PolledEnsemble::new(options, metrics),
             own: None,
             answers: Vec::new(),
             merger: SessionMerger::default(),

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::Uri;
 use serde::Deserialize;
+use zooscope_model::Declarations;
 use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
-use super::{Error, invalid, is_loopback, read_secret};
+use super::{Config, Error, invalid, is_loopback, read_secret};
+use crate::options::{AdminUrl, HistoryLimits, Options, ReadRate};
 use crate::secret::Secret;
-use crate::zookeeper::{
-    ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles,
-};
+use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
@@ -25,73 +25,38 @@ pub struct Cluster {
     /// The address and the credentials of actions, which can have more permissions.
     pub action_access: ConnectOptions,
     pub session_timeout: Duration,
-    /// One request is one batch of reads.
-    pub requests_per_second: NonZeroU32,
-    pub kib_per_second: NonZeroU32,
-    /// Whether the mirror can exceed both rates while ZooKeeper is idle.
-    pub adaptive_rate: bool,
+    pub read_rate: ReadRate,
     /// The address of each server's AdminServer. `None` if the console must not use it.
     pub admin: Option<AdminUrl>,
     pub four_letter_words: bool,
 }
 
-/// An HTTP address with `{host}` instead of the host of a server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AdminUrl(String);
+const MIB: usize = 1024 * 1024;
 
-impl AdminUrl {
-    /// ZooKeeper's own default (`admin.serverPort`, `admin.commandURL`).
-    const DEFAULT: &str = "http://{host}:8080/commands";
-    const HOST: &str = "{host}";
-
-    pub fn for_server(&self, server: &Server) -> String {
-        self.0.replace(Self::HOST, &server.bracketed())
-    }
-
-    /// Whether it has `{host}`. If not, it is the address of the only server of the connect string.
-    pub fn fits_any_server(&self) -> bool {
-        self.0.contains(Self::HOST)
-    }
-
-    pub fn is_default(&self) -> bool {
-        self.0 == Self::DEFAULT
-    }
-
-    /// Returns `None` for `off`.
-    fn parse(text: &str, servers: usize) -> Result<Option<Self>, String> {
-        if text == "off" {
-            return Ok(None);
+impl Config {
+    /// `declarations` are the configured recipes and the saved ones.
+    pub fn cluster_options(&self, cluster: &Cluster, declarations: Arc<Declarations>) -> Options {
+        Options {
+            name: cluster.name.clone(),
+            environment: cluster.environment.clone(),
+            access: cluster.mirror_access.clone(),
+            session_timeout: cluster.session_timeout,
+            read_rate: cluster.read_rate,
+            admin: cluster.admin.clone(),
+            four_letter_words: cluster.four_letter_words,
+            thresholds: self.thresholds,
+            declarations,
+            journal_events: self.limits.journal_events,
+            values_bytes: self.limits.values_mib * MIB,
+            data_dir: self.data_dir.clone(),
+            history: HistoryLimits {
+                keep_days: self.history.keep_days,
+                max_mib: self.history.max_mib,
+            },
+            masks: self.audit.masks.clone(),
         }
-        if text.starts_with("https://") {
-            return Err(
-                "https:// is not supported; write an http:// address, or \"off\"".to_owned(),
-            );
-        }
-
-        let is_valid = |uri: Uri| {
-            uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none()
-        };
-        if !text.replace(Self::HOST, "host").parse().is_ok_and(is_valid) {
-            return Err(format!(
-                "write an address such as {}, or \"off\"",
-                Self::DEFAULT
-            ));
-        }
-        if text.contains('@') {
-            return Err(
-                "remove the user and the password; the console sends no credentials to an AdminServer"
-                    .to_owned(),
-            );
-        }
-
-        if servers > 1 && !text.contains(Self::HOST) {
-            return Err("there are several servers, so the address must contain {host}".to_owned());
-        }
-        Ok(Some(Self(text.trim_end_matches('/').to_owned())))
     }
 }
-
-const MIB: usize = 1024 * 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -285,9 +250,11 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         admin,
         four_letter_words: table.four_letter_words,
         session_timeout: Duration::from_millis(table.session_timeout_ms),
-        requests_per_second: positive("requests_per_second", table.requests_per_second)?,
-        kib_per_second: positive("kib_per_second", table.kib_per_second)?,
-        adaptive_rate: table.adaptive_rate,
+        read_rate: ReadRate {
+            requests_per_second: positive("requests_per_second", table.requests_per_second)?,
+            kib_per_second: positive("kib_per_second", table.kib_per_second)?,
+            is_adaptive: table.adaptive_rate,
+        },
     })
 }
 

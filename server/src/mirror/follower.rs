@@ -22,7 +22,7 @@ use super::rollback::has_older_znode;
 use super::throttle::ReadLimits;
 use super::updater::Updater;
 use super::{Mirror, Writer};
-use crate::config::Cluster;
+use crate::options::Options;
 use crate::session_info::Demand;
 use crate::zookeeper::{
     ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent,
@@ -36,14 +36,14 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Follows one cluster until cancelled. `session_reports` are published while it is connected.
 pub async fn follow(
-    cluster: Cluster,
+    options: Arc<Options>,
     writer: Writer,
     session_info: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     cancel: CancellationToken,
 ) {
     let mut follower = Follower {
-        cluster,
+        options,
         writer,
         session_info,
         session_reports,
@@ -58,7 +58,7 @@ pub async fn follow(
 
 #[derive(Debug)]
 struct Follower {
-    cluster: Cluster,
+    options: Arc<Options>,
     writer: Writer,
     session_info: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
@@ -111,7 +111,7 @@ impl Follower {
     async fn connect(&mut self) -> Result<ActiveSession, Error> {
         self.writer.set_reader(None);
         let session =
-            SessionHandle::open(&self.cluster.mirror_access, self.cluster.session_timeout).await?;
+            SessionHandle::open(&self.options.access, self.options.session_timeout).await?;
         let disconnected = session.disconnected();
         retry_throttled(|| catch_up(&session)).await?;
 
@@ -119,7 +119,7 @@ impl Follower {
         let root = ZnodePath::root();
         retry_throttled(|| session.data(&root)).await?;
 
-        let limits = ReadLimits::new(&self.cluster);
+        let limits = ReadLimits::new(self.options.read_rate);
         let clock = self.writer.mirror.clock().clone();
         let reader = Arc::new(Reader::new(session.clone(), limits, clock));
 
@@ -144,7 +144,7 @@ impl Follower {
         }));
 
         let version = session.software().version.clone();
-        info!(cluster = self.cluster.name, session = %session.id(), version, ?fallback, "connected to ZooKeeper");
+        info!(cluster = self.options.name, session = %session.id(), version, ?fallback, "connected to ZooKeeper");
         self.writer.info.server_version = version;
         self.writer.set_reader(Some(reader.clone()));
 
@@ -270,7 +270,7 @@ impl Follower {
         let duration = started.elapsed();
         self.writer.mirror.record_scan(duration);
         info!(
-            cluster = self.cluster.name,
+            cluster = self.options.name,
             znodes,
             took_ms = duration.as_millis(),
             "scanned the tree"
@@ -297,7 +297,7 @@ impl Follower {
         if has_quorum
             && ((is_transaction && to < from) || has_older_znode(before, after, &differences))
         {
-            tracing::warn!(cluster = self.cluster.name, %from, %to, "ZooKeeper went back to an earlier state");
+            tracing::warn!(cluster = self.options.name, %from, %to, "ZooKeeper went back to an earlier state");
             note.push_str(&format!(
                 "; ZooKeeper went back to an earlier state, from zxid {from} to {to}"
             ));
@@ -321,15 +321,15 @@ impl Follower {
             .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
         {
             self.last_warning = Some(Instant::now());
-            let cluster = &self.cluster.name;
-            let servers = &self.cluster.mirror_access.connect;
+            let cluster = &self.options.name;
+            let servers = &self.options.access.connect;
             tracing::warn!(cluster, %servers, %error, "{message}");
         }
     }
 
     /// The status after an error, and its cause as a sentence.
     fn describe_error(&self, error: &Error) -> (ClusterStatus, String) {
-        let chroot = self.cluster.mirror_access.connect.chroot();
+        let chroot = self.options.access.connect.chroot();
         let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
             || error.reaction() == Reaction::Reconfigure;
         let status = match (is_misconfigured, self.has_tree) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use zooscope_model::{Declarations, Record, Revision, SessionReport, Thresholds, Tree, Znode};
+use zooscope_model::{Declarations, Record, Revision, SessionReport, Tree, Znode};
 use zooscope_protocol::{
     Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath,
     Zxid,
@@ -14,7 +14,7 @@ use zooscope_protocol::{
 
 use super::{EarlierValues, Journal, Reader};
 use crate::clock::Clock;
-use crate::config::{Cluster, Limits};
+use crate::options::Options;
 use crate::zookeeper::{Error, SessionHandle};
 
 /// Reads the mirror of one cluster.
@@ -69,21 +69,16 @@ pub struct Writer {
 }
 
 /// Creates the mirror of a cluster, and its only writer.
-pub fn create(
-    cluster: &Cluster,
-    limits: &Limits,
-    thresholds: Thresholds,
-    clock: Clock,
-) -> (Writer, Mirror) {
+pub fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
     let now = clock.now();
     let info = ClusterInfo {
-        name: cluster.name.clone(),
-        connect: cluster.mirror_access.connect.to_string(),
+        name: options.name.clone(),
+        connect: options.access.connect.to_string(),
         since: now,
-        environment: cluster.environment.clone(),
+        environment: options.environment.clone(),
         ..ClusterInfo::default()
     };
-    let first = Revision::first(info, now).with_thresholds(thresholds);
+    let first = Revision::first(info, now).with_thresholds(options.thresholds);
     let tree = first.tree.clone();
     let info = first.info.clone();
     let (sender, revisions) = watch::channel(Arc::new(first));
@@ -91,8 +86,8 @@ pub fn create(
         revisions: sender,
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
-        journal: Journal::new(limits.journal_events, clock.clone()),
-        values: EarlierValues::new(limits.values_mib * 1024 * 1024),
+        journal: Journal::new(options.journal_events, clock.clone()),
+        values: EarlierValues::new(options.values_bytes),
         reader: Mutex::default(),
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
@@ -102,6 +97,7 @@ pub fn create(
         state: Arc::new(state),
         revisions,
     };
+    mirror.declare(&options.declarations);
 
     (
         Writer {
@@ -401,21 +397,10 @@ fn describe_status(status: ClusterStatus) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Config, Flags};
 
     #[test]
     fn first_scan_records_no_earlier_values() {
-        let flags = Flags {
-            zookeeper: vec!["localhost:2181".to_owned()],
-            ..Flags::default()
-        };
-        let config = Config::load_for_reading(&flags).unwrap();
-        let (mut writer, mirror) = create(
-            &config.clusters[0],
-            &config.limits,
-            config.thresholds,
-            Clock::new(Timestamp::default),
-        );
+        let (mut writer, mirror) = create(&Options::for_tests(), Clock::new(Timestamp::default));
         let path = ZnodePath::parse("/a").unwrap();
 
         for (version, status) in (0..).zip([

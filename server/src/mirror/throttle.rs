@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::config::Cluster;
+use crate::options::ReadRate;
 
 /// How many requests may be in flight at once if the rate is not limited.
 pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
@@ -52,12 +52,12 @@ impl ReadLimits {
         adaptive: false,
     };
 
-    pub(super) fn new(cluster: &Cluster) -> Self {
-        let requests_per_second = f64::from(cluster.requests_per_second.get());
+    pub(super) fn new(rate: ReadRate) -> Self {
+        let requests_per_second = f64::from(rate.requests_per_second.get());
         Self {
             requests_per_second,
-            bytes_per_second: f64::from(cluster.kib_per_second.get()) * 1_024.0,
-            adaptive: cluster.adaptive_rate && requests_per_second < Self::UNLIMITED,
+            bytes_per_second: f64::from(rate.kib_per_second.get()) * 1_024.0,
+            adaptive: rate.is_adaptive && requests_per_second < Self::UNLIMITED,
         }
     }
 

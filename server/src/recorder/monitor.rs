@@ -17,8 +17,8 @@ use super::summary::SummaryDatabase;
 use crate::alerts::{Alert, Alerts};
 use crate::auth::Visibility;
 use crate::clock::{self, ClockReading};
-use crate::config::Config;
 use crate::mirror::Mirror;
+use crate::options::Options;
 use crate::retention::RetentionClock;
 use crate::session_info::Demand;
 use crate::telemetry::error_chain;
@@ -57,15 +57,15 @@ struct Sampling {
 
 impl Monitor {
     pub fn open(
-        config: &Config,
-        cluster: &str,
+        options: &Options,
         mirror: Mirror,
         session_info: Demand,
         alerts: Arc<Alerts>,
         retention: Arc<RetentionClock>,
     ) -> rusqlite::Result<Self> {
-        let database = SummaryDatabase::open(&config.data_dir, cluster, mirror.clock())?;
-        let queue_threshold = Duration::from_secs(config.thresholds.queue);
+        let cluster = &options.name;
+        let database = SummaryDatabase::open(&options.data_dir, cluster, mirror.clock())?;
+        let queue_threshold = Duration::from_secs(options.thresholds.queue);
 
         let records = database.read(incidents::read).unwrap_or_else(|error| {
             tracing::error!(
@@ -78,13 +78,13 @@ impl Monitor {
 
         let incidents = Incidents::load(records, queue_threshold, mirror.clock().read());
         Ok(Self {
-            cluster: cluster.to_owned(),
+            cluster: cluster.clone(),
             mirror,
             session_info,
             alerts,
             retention,
-            has_history: config.history.keep_days > 0,
-            masks: Visibility::masking(config.audit.masks.clone()),
+            has_history: options.history.keep_days > 0,
+            masks: Visibility::masking(options.masks.clone()),
             database,
             incidents: Mutex::new(incidents),
             sampling: Mutex::default(),

@@ -9,7 +9,7 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::RecordingGap;
 
 use super::file::SCHEMA_VERSION;
-use crate::config::History;
+use crate::options::HistoryLimits;
 use crate::storage::open_read_only;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
@@ -194,7 +194,12 @@ impl Periods {
     }
 
     /// Deletes unreadable files and then the oldest ones, but never the newest one. Returns whether enough of the disk is free.
-    pub(super) fn make_room(&mut self, folder: &Path, limits: History, now: Timestamp) -> bool {
+    pub(super) fn make_room(
+        &mut self,
+        folder: &Path,
+        limits: HistoryLimits,
+        now: Timestamp,
+    ) -> bool {
         let oldest = Timestamp(now.0 - i64::from(limits.keep_days) * DAY_MS);
         let max_bytes = u64::from(limits.max_mib) * 1024 * 1024;
         let mut unreadable = self.unreadable_files(folder).into_iter();

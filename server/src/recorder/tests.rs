@@ -11,7 +11,7 @@ use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
 use super::reader::{Direction, nearest_change, read_lock, read_moment};
 use super::timeline::LockRecords;
-use crate::config::History;
+use crate::options::HistoryLimits;
 
 fn path(text: &str) -> ZnodePath {
     ZnodePath::parse(text).unwrap()
@@ -219,7 +219,7 @@ fn damaged_files_are_deleted_to_make_room() {
 
     periods.make_room(
         folder,
-        History {
+        HistoryLimits {
             keep_days: 1,
             max_mib: 0,
         },
@@ -318,7 +318,7 @@ fn file_from_the_future_does_not_keep_older_ones() {
 
     periods.make_room(
         folder.path(),
-        History {
+        HistoryLimits {
             keep_days: 2,
             max_mib: 1,
         },

@@ -2,6 +2,7 @@
 //! the result also says which sessions it covers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, Stream};
@@ -10,13 +11,13 @@ use zooscope_protocol::{SessionId, Zxid};
 use super::members::{Member, Origin, Targets, parse_members};
 use super::responses::{ClientConnection, OwnerFilter, SessionDump, WatchFilter, Watchers};
 use super::server::{OwnSession, PolledServer, ServerAnswer, ServerWatches};
-use crate::config::Cluster;
 use crate::metrics::Metrics;
+use crate::options::Options;
 use crate::zookeeper::Server;
 
 #[derive(Debug)]
 pub(super) struct PolledEnsemble {
-    cluster: Cluster,
+    options: Arc<Options>,
     metrics: Metrics,
     membership: Membership,
     pub(super) servers: Vec<PolledServer>,
@@ -42,15 +43,15 @@ pub(super) struct EnsembleWatches {
 }
 
 impl PolledEnsemble {
-    pub(super) fn new(cluster: &Cluster, metrics: &Metrics) -> Self {
+    pub(super) fn new(options: &Arc<Options>, metrics: &Metrics) -> Self {
         let mut ensemble = Self {
-            cluster: cluster.clone(),
+            options: options.clone(),
             metrics: metrics.clone(),
             membership: Membership::NotRead,
             servers: Vec::new(),
             unaddressed: Vec::new(),
         };
-        ensemble.set_targets(Targets::configured(&cluster.mirror_access.connect));
+        ensemble.set_targets(Targets::configured(&options.access.connect));
         ensemble
     }
 
@@ -74,7 +75,7 @@ impl PolledEnsemble {
         } else {
             &[]
         };
-        let targets = Targets::find(&self.cluster.mirror_access.connect, members).await;
+        let targets = Targets::find(&self.options.access.connect, members).await;
         self.set_targets(targets);
         self.membership = membership;
     }
@@ -93,7 +94,7 @@ impl PolledEnsemble {
         let mut known = std::mem::take(&mut self.servers);
         for target in &targets.addressed {
             let index = known.iter().position(|server| server.target == *target);
-            let new = || PolledServer::new(target, &self.cluster, &self.metrics);
+            let new = || PolledServer::new(target, &self.options, &self.metrics);
             self.servers
                 .push(index.map_or_else(new, |index| known.swap_remove(index)));
         }

@@ -13,8 +13,8 @@ use super::members::{Member, Origin, Target};
 use super::responses::{
     ClientConnection, OwnerFilter, QueryError, ServerStatus, SessionDump, WatchFilter, Watchers,
 };
-use crate::config::Cluster;
 use crate::metrics::Metrics;
+use crate::options::Options;
 use crate::zookeeper::{Server, SessionHandle};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -180,17 +180,17 @@ impl ServerWatches {
 }
 
 impl PolledServer {
-    /// Takes no credentials from `cluster`, because the address may come from ZooKeeper.
-    pub(super) fn new(target: &Target, cluster: &Cluster, metrics: &Metrics) -> Self {
+    /// Takes no credentials from `options`, because the address may come from ZooKeeper.
+    pub(super) fn new(target: &Target, options: &Options, metrics: &Metrics) -> Self {
         let Target { server, origin } = target;
-        let on_same_host = cluster
-            .mirror_access
+        let on_same_host = options
+            .access
             .connect
             .servers()
             .filter(|other| other.host == server.host)
             .count();
 
-        let url = cluster
+        let url = options
             .admin
             .as_ref()
             .filter(|url| origin.is_configured() || url.fits_any_server());
@@ -203,7 +203,7 @@ impl PolledServer {
         Self {
             target: target.clone(),
             admin,
-            uses_four_letter_words: cluster.four_letter_words && !server.tls,
+            uses_four_letter_words: options.four_letter_words && !server.tls,
             missed_session: Mutex::default(),
             metrics: metrics.clone(),
         }

@@ -1,0 +1,156 @@
+//! The settings of one cluster.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::Uri;
+use zooscope_model::{Declarations, Thresholds};
+use zooscope_protocol::{Environment, PathPattern};
+
+use crate::zookeeper::{ConnectOptions, Server};
+
+/// How to reach one ensemble, and how much of it to remember.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// Appears in revisions and logs, and names the folder of the recording. It must be a valid file name.
+    pub name: String,
+    /// Copied into each revision.
+    pub environment: Environment,
+    /// These credentials need only the READ permission.
+    pub access: ConnectOptions,
+    /// A request: ZooKeeper grants between `minSessionTimeout` and `maxSessionTimeout`.
+    pub session_timeout: Duration,
+    pub read_rate: ReadRate,
+    /// `None` if the AdminServer must not be used.
+    pub admin: Option<AdminUrl>,
+    /// Whether session details may be queried with `cons`, `dump` and `wchp`.
+    pub four_letter_words: bool,
+    /// When waiting and holding become findings.
+    pub thresholds: Thresholds,
+    /// The declared recipes at the start. [`Mirror::declare`](crate::mirror::Mirror::declare) replaces them.
+    pub declarations: Arc<Declarations>,
+    /// How many events the journal keeps.
+    pub journal_events: usize,
+    /// The memory for earlier values of znodes. 0 keeps none.
+    pub values_bytes: usize,
+    /// The recording is in `history/NAME` below this folder.
+    pub data_dir: PathBuf,
+    pub history: HistoryLimits,
+    /// Znodes whose data is never written to disk.
+    pub masks: Vec<PathPattern>,
+}
+
+/// Limits for the reads of the mirror, because other clients of ZooKeeper wait behind them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadRate {
+    /// One request is one batch of reads.
+    pub requests_per_second: NonZeroU32,
+    /// The size of the replies.
+    pub kib_per_second: NonZeroU32,
+    /// Whether the mirror can exceed both rates while ZooKeeper is idle.
+    pub is_adaptive: bool,
+}
+
+/// The oldest files of the recording are deleted when it exceeds either limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HistoryLimits {
+    /// 0 records nothing and deletes earlier records.
+    pub keep_days: u32,
+    pub max_mib: u32,
+}
+
+/// An HTTP address with `{host}` instead of the host of a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdminUrl(String);
+
+impl AdminUrl {
+    /// ZooKeeper's own default (`admin.serverPort`, `admin.commandURL`).
+    pub const DEFAULT: &str = "http://{host}:8080/commands";
+    const HOST: &str = "{host}";
+
+    /// The base of the URLs of one server, without a slash at the end.
+    pub fn for_server(&self, server: &Server) -> String {
+        self.0.replace(Self::HOST, &server.bracketed())
+    }
+
+    /// Whether it has `{host}`. If not, it is the address of the only server of the connect string.
+    pub(crate) fn fits_any_server(&self) -> bool {
+        self.0.contains(Self::HOST)
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        self.0 == Self::DEFAULT
+    }
+
+    /// Returns `None` for `off`. `servers` is the number of servers in the connect string.
+    ///
+    /// # Errors
+    /// Advice for the operator if the text is not a plain `http://` address, has credentials, or cannot name each server.
+    pub fn parse(text: &str, servers: usize) -> Result<Option<Self>, String> {
+        if text == "off" {
+            return Ok(None);
+        }
+        if text.starts_with("https://") {
+            return Err(
+                "https:// is not supported; write an http:// address, or \"off\"".to_owned(),
+            );
+        }
+
+        let is_valid = |uri: Uri| {
+            uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none()
+        };
+        if !text.replace(Self::HOST, "host").parse().is_ok_and(is_valid) {
+            return Err(format!(
+                "write an address such as {}, or \"off\"",
+                Self::DEFAULT
+            ));
+        }
+        if text.contains('@') {
+            return Err(
+                "remove the user and the password; the console sends no credentials to an AdminServer"
+                    .to_owned(),
+            );
+        }
+
+        if servers > 1 && !text.contains(Self::HOST) {
+            return Err("there are several servers, so the address must contain {host}".to_owned());
+        }
+        Ok(Some(Self(text.trim_end_matches('/').to_owned())))
+    }
+}
+
+#[cfg(test)]
+impl Options {
+    pub(crate) fn for_tests() -> Self {
+        Self {
+            name: "test".to_owned(),
+            environment: Environment::default(),
+            access: ConnectOptions {
+                connect: crate::zookeeper::ConnectString::parse("localhost:2181").unwrap(),
+                tls: None,
+                credentials: None,
+                max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+            },
+            session_timeout: Duration::from_secs(15),
+            read_rate: ReadRate {
+                requests_per_second: NonZeroU32::MAX,
+                kib_per_second: NonZeroU32::MAX,
+                is_adaptive: false,
+            },
+            admin: None,
+            four_letter_words: false,
+            thresholds: Thresholds::default(),
+            declarations: Arc::default(),
+            journal_events: 100,
+            values_bytes: 1024 * 1024,
+            data_dir: PathBuf::new(),
+            history: HistoryLimits {
+                keep_days: 0,
+                max_mib: 1,
+            },
+            masks: Vec::new(),
+        }
+    }
+}
