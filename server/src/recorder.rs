@@ -6,6 +6,7 @@
 mod contention;
 mod file;
 mod incidents;
+mod masks;
 mod monitor;
 mod periods;
 mod reader;

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::redact::Reader;
 use crate::{SessionId, ZnodePath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -56,6 +57,26 @@ impl Finding {
             about,
             members,
         }
+    }
+
+    /// Removes the text of a finding about masked znodes, because it names clients by their data. `None` if a znode is hidden.
+    pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
+        const OMITTED: &str = "details omitted, because they contain data that you may not see";
+
+        if reader.is_unrestricted() {
+            return Some(self);
+        }
+
+        let mut paths = self.about.path().into_iter().chain(&self.members);
+        // A deadlock names its sessions by data of any lock.
+        let is_masked = matches!(self.about, FindingScope::Sessions(_))
+            || paths.clone().any(|path| !reader.can_see_data(path));
+        let is_visible = paths.all(|path| reader.can_see(path));
+
+        if is_masked {
+            self.sentence = format!("{}: {OMITTED}", self.code);
+        }
+        is_visible.then_some(self)
     }
 }
 

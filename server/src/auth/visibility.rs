@@ -20,8 +20,8 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingScope, Item,
-    Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
+    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, Item, Lock, Member,
+    Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
 use super::permission::named_paths;
@@ -64,14 +64,6 @@ pub struct VisibleRevisions(Mutex<HashMap<Arc<Visibility>, CacheEntry>>);
 type CacheEntry = (Arc<VisibleRevision>, Instant);
 
 impl Visibility {
-    /// Hides nothing, but masks the data of some znodes.
-    pub fn masking(masked: Vec<PathPattern>) -> Self {
-        Self {
-            hidden: Vec::new(),
-            masked,
-        }
-    }
-
     pub fn is_unrestricted(&self) -> bool {
         self.hidden.is_empty() && self.masked.is_empty()
     }
@@ -98,20 +90,8 @@ impl Visibility {
     }
 
     /// Removes the text of a finding about masked znodes, because it names clients by their data. `None` if a znode is hidden.
-    pub fn redact_finding(&self, mut finding: Finding) -> Option<Finding> {
-        if self.is_unrestricted() {
-            return Some(finding);
-        }
-
-        let mut paths = finding.about.path().into_iter().chain(&finding.members);
-        // A deadlock names its sessions by data of any lock.
-        let is_masked = matches!(finding.about, FindingScope::Sessions(_))
-            || paths.clone().any(|path| !self.can_see_data(path));
-        let is_visible = paths.all(|path| self.can_see(path));
-        if is_masked {
-            finding.sentence = format!("{}: {OMITTED}", finding.code);
-        }
-        is_visible.then_some(finding)
+    pub fn redact_finding(&self, finding: Finding) -> Option<Finding> {
+        finding.redacted(self)
     }
 
     fn redact_findings(&self, findings: &mut Vec<Finding>) {

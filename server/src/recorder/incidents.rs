@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
+use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath};
 
+use super::masks::Masks;
 use super::summary::KEEP_MS;
-use crate::auth::Visibility;
 use crate::clock::ClockReading;
 
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
@@ -70,9 +71,9 @@ pub(super) type DueAlert = (Arc<IncidentRecord>, Option<Severity>);
 
 impl IncidentRecord {
     /// `None` if the incident is hidden.
-    pub fn redacted(&self, visibility: &Visibility) -> Option<Self> {
+    pub fn redacted(&self, reader: &dyn Reader) -> Option<Self> {
         Some(Self {
-            finding: visibility.redact_finding(self.finding.clone())?,
+            finding: self.finding.clone().redacted(reader)?,
             ..self.clone()
         })
     }
@@ -345,14 +346,11 @@ impl Incidents {
 pub(super) fn save(
     transaction: &Transaction<'_>,
     changes: &[(u64, Option<Arc<IncidentRecord>>)],
-    visibility: &Visibility,
+    masks: &Masks,
 ) -> rusqlite::Result<()> {
     for (id, record) in changes {
         let id = id.cast_signed();
-        match record
-            .as_ref()
-            .and_then(|record| record.redacted(visibility))
-        {
+        match record.as_ref().and_then(|record| record.redacted(masks)) {
             None => transaction.execute("DELETE FROM incident WHERE id = ?", [id])?,
             Some(record) => {
                 let record = serde_json::to_string(&record)
@@ -549,10 +547,9 @@ mod tests {
         assert_eq!(run.run(12, &findings).len(), 2);
         let database = SummaryDatabase::for_tests(folder.path());
         let changes = run.incidents.take_unsaved();
-        let visibility = Visibility::default();
+        let masks = Masks::default();
         assert!(
-            changes.len() == 2
-                && database.write(|transaction| save(transaction, &changes, &visibility))
+            changes.len() == 2 && database.write(|transaction| save(transaction, &changes, &masks))
         );
 
         let before: Vec<_> = run.incidents.records();

@@ -13,9 +13,9 @@ use zooscope_protocol::{ClusterStatus, Finding, FindingScope, SessionId, Timesta
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
+use super::masks::Masks;
 use super::summary::SummaryDatabase;
 use crate::alerts::{Alert, Alerts};
-use crate::auth::Visibility;
 use crate::clock::{self, ClockReading};
 use crate::mirror::Mirror;
 use crate::options::Options;
@@ -40,7 +40,7 @@ pub struct Monitor {
     /// Whether the console can show earlier moments.
     has_history: bool,
     /// Redacts findings before they are saved.
-    masks: Visibility,
+    masks: Masks,
     database: SummaryDatabase,
     incidents: Mutex<Incidents>,
     sampling: Mutex<Sampling>,
@@ -84,7 +84,7 @@ impl Monitor {
             alerts,
             retention,
             has_history: options.history.keep_days > 0,
-            masks: Visibility::masking(options.masks.clone()),
+            masks: Masks(options.masks.clone()),
             database,
             incidents: Mutex::new(incidents),
             sampling: Mutex::default(),
