@@ -20,6 +20,7 @@ use zooscope_protocol::{Finding, FindingScope, PathPattern, Role, Severity, Time
 
 use crate::auth::Authorizer;
 use crate::metrics::Metrics;
+use crate::recorder::{IncidentChange, IncidentListener};
 use crate::secret::{Secret, sha256};
 use crate::storage::write_atomic_unsynced;
 use crate::telemetry::error_chain;
@@ -173,6 +174,20 @@ impl Alerts {
                 );
             }
         }
+    }
+}
+
+impl IncidentListener for Alerts {
+    fn notify(&self, change: &IncidentChange<'_>) {
+        self.send(&Alert {
+            cluster: change.cluster,
+            incident: change.incident.id,
+            finding: &change.incident.finding,
+            since: change.incident.since,
+            until: change.incident.until,
+            at: change.recorded_at,
+            announced: change.announced,
+        });
     }
 }
 

@@ -49,7 +49,7 @@ use crate::clock::Clock;
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
-use crate::recorder::{Monitor, Recorder};
+use crate::recorder::{IncidentListener, Monitor, Recorder};
 use crate::retention::RetentionClock;
 use crate::session_info::{Demand, SessionPoller};
 
@@ -244,7 +244,13 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         &tasks,
         &stop,
     );
-    let alerts = Arc::new(alerts.map_err(Error::Alerts)?);
+    let alerts = alerts.map_err(Error::Alerts)?;
+    let listener: Option<Arc<dyn IncidentListener>> = if alerts.has_receivers() {
+        Some(Arc::new(alerts))
+    } else {
+        None
+    };
+
     let mut clusters = Vec::new();
     let mut mirrors = HashMap::new();
 
@@ -271,7 +277,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
             &options,
             mirror.clone(),
             demand.clone(),
-            alerts.clone(),
+            listener.clone(),
             retention.clone(),
         )?;
         let monitor = Arc::new(monitor);

@@ -41,7 +41,7 @@ use crate::telemetry;
 
 pub use contention::ContentionQuery;
 pub use incidents::IncidentRecord;
-pub use monitor::Monitor;
+pub use monitor::{IncidentChange, IncidentListener, Monitor};
 pub use reader::Direction;
 pub use timeline::LockRecords;
 

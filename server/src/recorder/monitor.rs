@@ -1,6 +1,7 @@
 //! Samples the blocked time and the findings of a cluster once a second.
 
 use std::collections::HashSet;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,13 +10,14 @@ use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::ContentionMap;
-use zooscope_protocol::{ClusterStatus, Finding, FindingScope, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath,
+};
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
 use super::masks::Masks;
 use super::summary::SummaryDatabase;
-use crate::alerts::{Alert, Alerts};
 use crate::clock::{self, ClockReading};
 use crate::mirror::Mirror;
 use crate::options::Options;
@@ -30,12 +32,29 @@ const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of locks whose watches are requested, which can explain why an incident does not end.
 const MAX_WATCHED_LOCKS: usize = 16;
 
+/// Is notified when an incident opens, gets worse or closes, unless it is muted.
+pub trait IncidentListener: Debug + Send + Sync {
+    /// Called once for each change, from the thread that detects incidents. It must not block.
+    fn notify(&self, change: &IncidentChange<'_>);
+}
+
+/// An incident that has opened, got worse or closed. It is not redacted.
+#[derive(Debug, Clone, Copy)]
+pub struct IncidentChange<'a> {
+    pub cluster: &'a str,
+    pub incident: &'a IncidentRecord,
+    /// The severity in the previous notification about this incident.
+    pub announced: Option<Severity>,
+    /// The moment of the recording that shows the change. `None` if nothing is recorded.
+    pub recorded_at: Option<Timestamp>,
+}
+
 #[derive(Debug)]
 pub struct Monitor {
     cluster: String,
     mirror: Mirror,
     session_info: Demand,
-    alerts: Arc<Alerts>,
+    listener: Option<Arc<dyn IncidentListener>>,
     retention: Arc<RetentionClock>,
     /// Whether the console can show earlier moments.
     has_history: bool,
@@ -60,7 +79,7 @@ impl Monitor {
         options: &Options,
         mirror: Mirror,
         session_info: Demand,
-        alerts: Arc<Alerts>,
+        listener: Option<Arc<dyn IncidentListener>>,
         retention: Arc<RetentionClock>,
     ) -> rusqlite::Result<Self> {
         let cluster = &options.name;
@@ -81,7 +100,7 @@ impl Monitor {
             cluster: cluster.clone(),
             mirror,
             session_info,
-            alerts,
+            listener,
             retention,
             has_history: options.history.keep_days > 0,
             masks: Masks(options.masks.clone()),
@@ -157,7 +176,7 @@ impl Monitor {
         let mut incidents = self.incidents.lock();
         incidents.update(findings, sessions, now);
 
-        let due = if self.alerts.has_receivers() {
+        let due = if self.listener.is_some() {
             incidents.take_due_alerts(now.time)
         } else {
             Vec::new()
@@ -169,16 +188,15 @@ impl Monitor {
         let changes = incidents.take_unsaved();
         drop(incidents);
 
-        for (record, announced) in due {
-            self.alerts.send(&Alert {
-                cluster: &self.cluster,
-                incident: record.id,
-                finding: &record.finding,
-                since: record.since,
-                until: record.until,
-                at: self.has_history.then(|| record.until.unwrap_or(now.time)),
-                announced,
-            });
+        if let Some(listener) = &self.listener {
+            for (record, announced) in due {
+                listener.notify(&IncidentChange {
+                    cluster: &self.cluster,
+                    incident: &record,
+                    announced,
+                    recorded_at: self.has_history.then(|| record.until.unwrap_or(now.time)),
+                });
+            }
         }
 
         let save =
