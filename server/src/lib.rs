@@ -262,8 +262,12 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
 
         let demand = Demand::default();
         let recorder = Recorder::start(&options, &mirror, &demand, &retention, &tasks, &stop);
-        let (poller, session_reports) =
-            SessionPoller::new(&options, mirror.clone(), demand.clone(), &metrics);
+        let (poller, session_reports) = SessionPoller::new(
+            &options,
+            mirror.clone(),
+            demand.clone(),
+            &metrics.session_queries,
+        );
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
         tasks.spawn(mirror::follow(
             options.clone(),

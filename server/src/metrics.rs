@@ -1,9 +1,13 @@
 //! The counters of the server. `http/metrics.rs` reports them together with gauges from the mirrors.
 
+use std::sync::Arc;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use zooscope_protocol::api::AuditEntry;
+
+use crate::session_info::QueryCounts;
 
 pub type Labels = Vec<(&'static str, String)>;
 
@@ -16,8 +20,8 @@ pub struct Metrics {
     pub alerts_delivered: Counter,
     /// Failed attempts, and alerts that were dropped.
     pub alerts_failed: Counter,
-    pub session_queries: Counter,
-    pub session_query_failures: Counter,
+    /// Of all clusters together.
+    pub session_queries: Arc<QueryCounts>,
 }
 
 impl Metrics {

@@ -18,6 +18,7 @@ mod server_clock;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
@@ -30,7 +31,6 @@ use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePa
 pub use demand::Demand;
 
 use crate::clock::ClockReading;
-use crate::metrics::Metrics;
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::zookeeper::Error;
@@ -61,6 +61,25 @@ const MEMBERS_UNKNOWN: &str = "The ensemble may have more servers: /zookeeper/co
 const LOCAL_SESSIONS: &str = "Session expiry is unknown because the ensemble uses local sessions (localSessionsEnabled): the console \
                               needs its own session to read a server's clock, and this server does not track it. Expiry is shown \
                               while the console is connected to the leader.";
+
+/// Counts the AdminServer commands and four-letter words that were sent for session details, since the start.
+#[derive(Debug, Default)]
+pub struct QueryCounts {
+    total: AtomicU64,
+    failed: AtomicU64,
+}
+
+impl QueryCounts {
+    /// Includes the queries that are still running.
+    pub fn total(&self) -> u64 {
+        self.total.load(Ordering::Relaxed)
+    }
+
+    /// Includes timeouts and refusals.
+    pub fn failed(&self) -> u64 {
+        self.failed.load(Ordering::Relaxed)
+    }
+}
 
 /// Queries the servers of one cluster. The mirror's follower publishes the reports.
 #[derive(Debug)]
@@ -106,7 +125,7 @@ impl SessionPoller {
         options: &Arc<Options>,
         mirror: Mirror,
         demand: Demand,
-        metrics: &Metrics,
+        counts: &Arc<QueryCounts>,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
         let poller = Self {
@@ -114,7 +133,7 @@ impl SessionPoller {
             mirror,
             demand,
             reports,
-            ensemble: PolledEnsemble::new(options, metrics),
+            ensemble: PolledEnsemble::new(options, counts),
             own: None,
             answers: Vec::new(),
             merger: SessionMerger::default(),

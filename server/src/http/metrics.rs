@@ -12,6 +12,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use zooscope_protocol::codec::json_name;
@@ -101,12 +102,12 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
         (
             "roster_requests",
             "Queries for session details",
-            &metrics.session_queries,
+            &counter_at(metrics.session_queries.total()),
         ),
         (
             "roster_failures",
             "Failed queries for session details",
-            &metrics.session_query_failures,
+            &counter_at(metrics.session_queries.failed()),
         ),
     ] {
         registry.register(name, help, counter.clone());
@@ -126,6 +127,12 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     encode(&mut text, &all)?;
     Ok(text)
+}
+
+fn counter_at(value: u64) -> Counter {
+    let counter = Counter::default();
+    counter.inc_by(value);
+    counter
 }
 
 /// The standard metrics of a process. `None` on systems without `/proc`.

@@ -8,17 +8,17 @@ use futures::future::join_all;
 use futures::stream::{FuturesUnordered, Stream};
 use zooscope_protocol::{SessionId, Zxid};
 
+use super::QueryCounts;
 use super::members::{Member, Origin, Targets, parse_members};
 use super::responses::{ClientConnection, OwnerFilter, SessionDump, WatchFilter, Watchers};
 use super::server::{OwnSession, PolledServer, ServerAnswer, ServerWatches};
-use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::zookeeper::Server;
 
 #[derive(Debug)]
 pub(super) struct PolledEnsemble {
     options: Arc<Options>,
-    metrics: Metrics,
+    counts: Arc<QueryCounts>,
     membership: Membership,
     pub(super) servers: Vec<PolledServer>,
     unaddressed: Vec<Member>,
@@ -43,10 +43,10 @@ pub(super) struct EnsembleWatches {
 }
 
 impl PolledEnsemble {
-    pub(super) fn new(options: &Arc<Options>, metrics: &Metrics) -> Self {
+    pub(super) fn new(options: &Arc<Options>, counts: &Arc<QueryCounts>) -> Self {
         let mut ensemble = Self {
             options: options.clone(),
-            metrics: metrics.clone(),
+            counts: counts.clone(),
             membership: Membership::NotRead,
             servers: Vec::new(),
             unaddressed: Vec::new(),
@@ -94,7 +94,7 @@ impl PolledEnsemble {
         let mut known = std::mem::take(&mut self.servers);
         for target in &targets.addressed {
             let index = known.iter().position(|server| server.target == *target);
-            let new = || PolledServer::new(target, &self.options, &self.metrics);
+            let new = || PolledServer::new(target, &self.options, &self.counts);
             self.servers
                 .push(index.map_or_else(new, |index| known.swap_remove(index)));
         }

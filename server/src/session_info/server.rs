@@ -1,19 +1,21 @@
 //! Queries one server through its AdminServer or, if that is not available, with four-letter words.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};
 
+use super::QueryCounts;
 use super::admin_server::AdminServer;
 use super::four_letter;
 use super::members::{Member, Origin, Target};
 use super::responses::{
     ClientConnection, OwnerFilter, QueryError, ServerStatus, SessionDump, WatchFilter, Watchers,
 };
-use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::zookeeper::{Server, SessionHandle};
 
@@ -31,7 +33,7 @@ pub(super) struct PolledServer {
     /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
     /// balancer, and two answers may come from different servers.
     missed_session: Mutex<Option<SessionId>>,
-    metrics: Metrics,
+    counts: Arc<QueryCounts>,
 }
 
 #[derive(Debug)]
@@ -181,7 +183,7 @@ impl ServerWatches {
 
 impl PolledServer {
     /// Takes no credentials from `options`, because the address may come from ZooKeeper.
-    pub(super) fn new(target: &Target, options: &Options, metrics: &Metrics) -> Self {
+    pub(super) fn new(target: &Target, options: &Options, counts: &Arc<QueryCounts>) -> Self {
         let Target { server, origin } = target;
         let on_same_host = options
             .access
@@ -205,7 +207,7 @@ impl PolledServer {
             admin,
             uses_four_letter_words: options.four_letter_words && !server.tls,
             missed_session: Mutex::default(),
-            metrics: metrics.clone(),
+            counts: counts.clone(),
         }
     }
 
@@ -467,12 +469,12 @@ impl PolledServer {
         &self,
         query: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<T, QueryError> {
-        self.metrics.session_queries.inc();
+        self.counts.total.fetch_add(1, Ordering::Relaxed);
         let answer = timeout(QUERY_TIMEOUT, query)
             .await
             .unwrap_or(Err(QueryError::Timeout));
         if answer.is_err() {
-            self.metrics.session_query_failures.inc();
+            self.counts.failed.fetch_add(1, Ordering::Relaxed);
         }
         answer
     }
