@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::Uri;
+use http::Uri;
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::{Environment, PathPattern};
 

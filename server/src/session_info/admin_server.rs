@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::StatusCode;
 use futures::StreamExt as _;
+use http::StatusCode;
+use http_body_util::BodyExt as _;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -25,7 +25,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The AdminServer of one server.
 #[derive(Debug)]
 pub(super) struct AdminServer {
-    client: Client<HttpConnector, Body>,
+    client: Client<HttpConnector, String>,
     /// Such as `http://10.0.0.1:8080/commands`.
     pub(super) url: String,
 }
@@ -125,7 +125,7 @@ impl AdminServer {
             _ => {}
         }
 
-        let mut chunks = Body::new(response.into_body()).into_data_stream();
+        let mut chunks = response.into_body().into_data_stream();
         let mut body = Vec::new();
         while let Some(chunk) = chunks.next().await {
             body.extend_from_slice(&chunk.map_err(|_| QueryError::Unreachable)?);
@@ -270,8 +270,7 @@ impl WatchesByPath {
 
 #[cfg(test)]
 mod tests {
-    use axum::Router;
-    use axum::routing::get;
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
     use zooscope_protocol::ZnodePath;
 
     use super::*;
@@ -283,11 +282,21 @@ mod tests {
             .await
             .unwrap();
         let address = listener.local_addr().unwrap();
-        let router = Router::new().route(
-            "/commands/{command}",
-            get(move || async move { (status, body) }),
-        );
-        tokio::spawn(async move { axum::serve(listener, router).await });
+        let length = body.len();
+        let head =
+            format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n");
+        let response = [head.into_bytes(), body].concat();
+
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = BufReader::new(&mut stream).lines();
+                while matches!(request.next_line().await, Ok(Some(line)) if !line.is_empty()) {}
+
+                // The client closes the connection if the answer is too long.
+                stream.write_all(&response).await.ok();
+            }
+        });
+
         AdminServer::new(format!("http://{address}/commands"))
     }
 
