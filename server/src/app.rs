@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_model::{Record, Revision};
+use zooscope_model::Record;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::Journal;
@@ -17,14 +17,15 @@ use zooscope_protocol::{
 use crate::audit::AuditLog;
 use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::auth::{Authenticator, Authorizer, Permission, Principal, Visibility};
-use crate::config::{Cluster, Config};
+use crate::cluster::Cluster;
+use crate::config::{self, Config};
 use crate::metrics::Metrics;
-use crate::mirror::{ChangeReceiver, Mirror, MirrorStats};
+use crate::mirror::{ChangeReceiver, MirrorStats};
 use crate::quota::Quota;
 use crate::recipes::Recipes;
-use crate::recorder::{ContentionQuery, Direction, IncidentRecord, Monitor, Recorder};
-use crate::session_info::{self, Demand};
-use crate::{clock, zookeeper};
+use crate::recorder::{ContentionQuery, Direction, IncidentRecord};
+use crate::session_info::Demand;
+use crate::zookeeper;
 
 /// The state that all requests share.
 pub type App = Arc<AppState>;
@@ -104,13 +105,9 @@ impl AppState {
 
 #[derive(Debug, Clone)]
 pub struct MirroredCluster {
-    pub config: Cluster,
-    /// Requests session details from ZooKeeper's servers.
-    pub session_info: Demand,
+    pub config: config::Cluster,
     /// Private, because it is not redacted.
-    mirror: Mirror,
-    monitor: Arc<Monitor>,
-    recorder: Arc<Recorder>,
+    unredacted: Cluster,
     /// The newest revision as restricted users see it.
     visible: Arc<VisibleRevisions>,
 }
@@ -132,65 +129,43 @@ pub struct VisibleCluster {
 }
 
 impl MirroredCluster {
-    pub fn new(
-        config: Cluster,
-        mirror: Mirror,
-        session_info: Demand,
-        recorder: Arc<Recorder>,
-        monitor: Arc<Monitor>,
-    ) -> Self {
+    pub fn new(config: config::Cluster, cluster: Cluster) -> Self {
         Self {
             config,
-            session_info,
-            mirror,
-            recorder,
-            monitor,
+            unredacted: cluster,
             visible: Arc::default(),
         }
     }
 
+    /// Requests session details from ZooKeeper's servers.
+    pub fn session_info(&self) -> &Demand {
+        self.unredacted.session_info()
+    }
+
     /// Stops the alerts of an incident until a time; `None` allows them again.
     pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
-        self.monitor.mute(incident, until);
+        self.unredacted.monitor().mute(incident, until);
     }
 
     /// Adds an action to the list of events.
     pub fn record_action(&self, path: Option<ZnodePath>, note: String) {
-        self.mirror.journal().record(EventKind::Action, path, note);
+        self.unredacted
+            .mirror()
+            .journal()
+            .record(EventKind::Action, path, note);
     }
 
     pub fn stats(&self) -> MirrorStats {
-        self.mirror.stats()
+        self.unredacted.mirror().stats()
     }
 
     pub fn changes(&self) -> ChangeReceiver {
-        self.mirror.changes()
+        self.unredacted.mirror().changes()
     }
-
-    /// How long a request waits for session details.
-    const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
 
     /// Requests the session details that a view shows and waits briefly for them.
     pub async fn refresh_session_info(&self, view: &View) {
-        self.session_info.request(view);
-        if !self.mirror.current().info.status.allows_actions() {
-            // Session details are published only while the cluster is connected.
-            return;
-        }
-
-        let oldest = clock::ago(session_info::POLL_INTERVAL);
-        let is_fresh = |revision: &Revision| {
-            let report = &revision.session_report;
-            let watches = match view {
-                View::Lock { path } => report.watches.get(path).map(|watches| watches.at),
-                _ => Some(report.at),
-            };
-            report.at >= oldest && watches.is_some_and(|at| at >= oldest)
-        };
-
-        self.mirror
-            .wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh)
-            .await;
+        self.unredacted.refresh_session_info(view).await;
     }
 }
 
@@ -208,7 +183,7 @@ impl VisibleCluster {
     pub fn revision(&self) -> Arc<VisibleRevision> {
         self.cluster
             .visible
-            .get(self.cluster.mirror.current(), &self.visibility)
+            .get(self.cluster.unredacted.mirror().current(), &self.visibility)
     }
 
     /// The revision at a time in the past, or the newest one.
@@ -219,19 +194,24 @@ impl VisibleCluster {
         let Some(at) = at else {
             return Ok(self.revision());
         };
-        let newest = self.cluster.mirror.current();
-        let revision = self.cluster.recorder.revision_at(at, &newest).await?;
+        let newest = self.cluster.unredacted.mirror().current();
+        let revision = self
+            .cluster
+            .unredacted
+            .recorder()
+            .revision_at(at, &newest)
+            .await?;
         Ok(VisibleRevisions::default().get(revision, &self.visibility))
     }
 
     /// The status of the mirror, since when it has it, and its fallback.
     pub fn status(&self) -> (ClusterStatus, Timestamp, Option<Fallback>) {
-        let info = &self.cluster.mirror.current().info;
+        let info = &self.cluster.unredacted.mirror().current().info;
         (info.status, info.since, info.fallback)
     }
 
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
-        self.cluster.recorder.gap_at(at)
+        self.cluster.unredacted.recorder().gap_at(at)
     }
 
     /// Why the console shows no lock or queue at a path. `what` is `lock` or `queue`.
@@ -250,7 +230,7 @@ impl VisibleCluster {
     }
 
     pub fn recorded_period(&self) -> RecordedPeriod {
-        self.cluster.recorder.period()
+        self.cluster.unredacted.recorder().period()
     }
 
     /// The time of the nearest change of a lock, or of any lock.
@@ -263,7 +243,8 @@ impl VisibleCluster {
         let visibility = self.visibility.clone();
         let is_visible = move |path: &ZnodePath| visibility.can_see(path);
         self.cluster
-            .recorder
+            .unredacted
+            .recorder()
             .nearest_change(from, direction, lock, is_visible)
             .await
     }
@@ -287,7 +268,8 @@ impl VisibleCluster {
 
         let records = self
             .cluster
-            .recorder
+            .unredacted
+            .recorder()
             .lock_records(lock.clone(), from, to)
             .await?;
         let path = lock.clone();
@@ -309,7 +291,15 @@ impl VisibleCluster {
         })?;
 
         let timeline = timeline.ok_or_else(no_lock)?;
-        let long_wait_ms = self.cluster.mirror.current().thresholds.waiting.warn * 1_000;
+        let long_wait_ms = self
+            .cluster
+            .unredacted
+            .mirror()
+            .current()
+            .thresholds
+            .waiting
+            .warn
+            * 1_000;
         Ok(LockTimeline {
             long_wait_ms: Some(long_wait_ms),
             ..timeline
@@ -330,7 +320,7 @@ impl VisibleCluster {
 
     /// Requests the details of all sessions without waiting for them.
     pub fn request_sessions(&self) {
-        self.cluster.session_info.request_sessions();
+        self.cluster.session_info().request_sessions();
     }
 
     pub fn stats(&self) -> MirrorStats {
@@ -341,7 +331,8 @@ impl VisibleCluster {
     pub fn events_after(&self, after: u64, path: Option<&ZnodePath>, limit: usize) -> JournalPage {
         let is_visible = |event: &Event| self.visibility.can_see_event(event);
         self.cluster
-            .mirror
+            .unredacted
+            .mirror()
             .journal()
             .page(after, path, limit, is_visible)
     }
@@ -354,7 +345,7 @@ impl VisibleCluster {
         }
 
         let current = self.revision().record(path).map(|record| record.stat.czxid);
-        let mut values = self.cluster.mirror.values().get(path);
+        let mut values = self.cluster.unredacted.mirror().values().get(path);
 
         // Other znodes may have been at the same path before.
         let czxid = current.or(values.first().map(|value| value.stat.czxid));
@@ -366,7 +357,8 @@ impl VisibleCluster {
     pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
         let is_visible = |event: &Event| self.visibility.can_see_event(event);
         self.cluster
-            .mirror
+            .unredacted
+            .mirror()
             .journal()
             .latest(path, limit, is_visible)
     }
@@ -375,16 +367,17 @@ impl VisibleCluster {
     pub fn contention(&self, query: &ContentionQuery) -> rusqlite::Result<ContentionMap> {
         let mut map = self
             .cluster
-            .monitor
+            .unredacted
+            .monitor()
             .contention(query, |path| self.visibility.can_see(path))?;
         map.gaps
-            .extend(self.cluster.recorder.gaps(map.from, map.to));
+            .extend(self.cluster.unredacted.recorder().gaps(map.from, map.to));
         Ok(map)
     }
 
     /// The incidents, the newest first.
     pub fn incidents(&self) -> Vec<IncidentRecord> {
-        let incidents = self.cluster.monitor.incidents();
+        let incidents = self.cluster.unredacted.monitor().incidents();
         incidents
             .iter()
             .filter_map(|record| record.redacted(&self.visibility))
@@ -399,7 +392,7 @@ impl VisibleCluster {
 
         let revision = self.revision();
         let mirrored = revision.node(path);
-        let mut node = match self.cluster.mirror.read_node(path).await {
+        let mut node = match self.cluster.unredacted.mirror().read_node(path).await {
             Ok(node) => Node {
                 recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
                 part_of: mirrored.and_then(|node| node.part_of),
@@ -420,7 +413,8 @@ impl VisibleCluster {
         }
 
         self.cluster
-            .mirror
+            .unredacted
+            .mirror()
             .reader()
             .ok_or(zookeeper::Error::NotConnected)?
             .data(path)
@@ -438,7 +432,8 @@ impl VisibleCluster {
 
         let reader = self
             .cluster
-            .mirror
+            .unredacted
+            .mirror()
             .reader()
             .ok_or(zookeeper::Error::NotConnected)?;
         let (mut acl, stat) = reader.acl(path).await?;

@@ -6,6 +6,7 @@ pub mod app;
 pub mod audit;
 pub mod auth;
 pub mod clock;
+pub mod cluster;
 pub mod config;
 pub mod http;
 pub mod http_client;
@@ -46,12 +47,11 @@ use crate::auth::freeze::FreezeSwitch;
 use crate::auth::policy::RateLimit;
 use crate::auth::{Authenticator, Authorizer};
 use crate::clock::Clock;
+use crate::cluster::{Cluster, Services};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
-use crate::recorder::{IncidentListener, Monitor, Recorder};
 use crate::retention::RetentionClock;
-use crate::session_info::{Demand, SessionPoller};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const COMMIT: &str = env!("BUILD_COMMIT");
@@ -245,55 +245,24 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         &stop,
     );
     let alerts = alerts.map_err(Error::Alerts)?;
-    let listener: Option<Arc<dyn IncidentListener>> = if alerts.has_receivers() {
-        Some(Arc::new(alerts))
-    } else {
-        None
+    let services = Services {
+        clock,
+        retention: retention.clone(),
+        incident_listener: alerts.has_receivers().then(|| Arc::new(alerts) as _),
+        session_queries: metrics.session_queries.clone(),
+        tasks: tasks.clone(),
+        stop: stop.clone(),
     };
 
     let mut clusters = Vec::new();
     let mut mirrors = HashMap::new();
+    for settings in &config.clusters {
+        let options = config.cluster_options(settings, recipes.declarations());
+        let cluster = Cluster::start(options, &services)?;
 
-    for cluster in &config.clusters {
-        let options = Arc::new(config.cluster_options(cluster, recipes.declarations()));
-        let (writer, mirror) = mirror::create(&options, clock.clone());
-        recipes.add_mirror(mirror.clone());
-        mirrors.insert(cluster.name.clone(), mirror.clone());
-
-        let demand = Demand::default();
-        let recorder = Recorder::start(&options, &mirror, &demand, &retention, &tasks, &stop);
-        let (poller, session_reports) = SessionPoller::new(
-            &options,
-            mirror.clone(),
-            demand.clone(),
-            &metrics.session_queries,
-        );
-        tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
-        tasks.spawn(mirror::follow(
-            options.clone(),
-            writer,
-            demand.clone(),
-            session_reports,
-            stop.clone(),
-        ));
-
-        let monitor = Monitor::open(
-            &options,
-            mirror.clone(),
-            demand.clone(),
-            listener.clone(),
-            retention.clone(),
-        )?;
-        let monitor = Arc::new(monitor);
-        tasks.spawn(monitor.clone().run(stop.clone()));
-
-        clusters.push(MirroredCluster::new(
-            cluster.clone(),
-            mirror,
-            demand,
-            recorder,
-            monitor,
-        ));
+        recipes.add_mirror(cluster.mirror().clone());
+        mirrors.insert(settings.name.clone(), cluster.mirror().clone());
+        clusters.push(MirroredCluster::new(settings.clone(), cluster));
     }
 
     let app = Arc::new(AppState {

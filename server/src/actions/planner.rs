@@ -79,7 +79,7 @@ impl ActionContext {
                 .filter_map(|lock| reported_at(&revision, lock))
                 .max()
                 .unwrap_or_default();
-            self.cluster.session_info.request_watches(
+            self.cluster.session_info().request_watches(
                 &locks,
                 Timestamp(last.0 + 1),
                 Instant::now(),

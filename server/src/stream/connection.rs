@@ -417,7 +417,7 @@ fn revision_sum(app: &App) -> u64 {
 fn request_session_info(app: &App, subscriptions: &Subscriptions) {
     for (cluster, view) in subscriptions.views() {
         if let Some(cluster) = app.cluster(cluster) {
-            cluster.session_info.request(view);
+            cluster.session_info().request(view);
         }
     }
 }

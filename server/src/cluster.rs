@@ -1,0 +1,139 @@
+//! Starts the parts for one ensemble and connects them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use zooscope_model::Revision;
+use zooscope_protocol::View;
+
+use crate::clock::Clock;
+use crate::mirror::{self, Mirror};
+use crate::options::Options;
+use crate::recorder::{IncidentListener, Monitor, Recorder};
+use crate::retention::RetentionClock;
+use crate::session_info::{self, Demand, QueryCounts, SessionPoller};
+
+/// How long a caller waits for session details.
+const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// The parts of the program that its clusters share.
+#[derive(Debug, Clone)]
+pub struct Services {
+    /// The only source of timestamps in revisions, events and recordings.
+    pub clock: Clock,
+    /// Decides when recorded data expires.
+    pub retention: Arc<RetentionClock>,
+    /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
+    pub incident_listener: Option<Arc<dyn IncidentListener>>,
+    pub session_queries: Arc<QueryCounts>,
+    /// Runs the tasks of the cluster. Wait for it after `stop`, so that the recording is complete.
+    pub tasks: TaskTracker,
+    /// Ends the tasks. Dropping a [`Cluster`] does not.
+    pub stop: CancellationToken,
+}
+
+/// One ZooKeeper ensemble, mirrored and recorded. Clones share everything. Nothing that it returns is redacted.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    mirror: Mirror,
+    session_info: Demand,
+    recorder: Arc<Recorder>,
+    monitor: Arc<Monitor>,
+}
+
+impl Cluster {
+    /// Returns at once, before ZooKeeper has answered. The status in the revisions shows the progress and any failure to connect.
+    ///
+    /// # Errors
+    /// If SQLite cannot even keep incidents in memory. A full or damaged disk is only logged.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime.
+    pub fn start(options: Options, services: &Services) -> rusqlite::Result<Self> {
+        let Services {
+            retention,
+            tasks,
+            stop,
+            ..
+        } = services;
+        let options = Arc::new(options);
+        let session_info = Demand::default();
+
+        let (writer, mirror) = mirror::create(&options, services.clock.clone());
+        let recorder = Recorder::start(&options, &mirror, &session_info, retention, tasks, stop);
+
+        let (poller, session_reports) = SessionPoller::new(
+            &options,
+            mirror.clone(),
+            session_info.clone(),
+            &services.session_queries,
+        );
+        tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
+        tasks.spawn(mirror::follow(
+            options.clone(),
+            writer,
+            session_info.clone(),
+            session_reports,
+            stop.clone(),
+        ));
+
+        let monitor = Arc::new(Monitor::open(
+            &options,
+            mirror.clone(),
+            session_info.clone(),
+            services.incident_listener.clone(),
+            retention.clone(),
+        )?);
+        tasks.spawn(monitor.clone().run(stop.clone()));
+
+        Ok(Self {
+            mirror,
+            session_info,
+            recorder,
+            monitor,
+        })
+    }
+
+    /// The present: revisions, events and earlier values.
+    pub fn mirror(&self) -> &Mirror {
+        &self.mirror
+    }
+
+    /// Client addresses, expiry and watches. They are queried only on request, and arrive in a later revision.
+    pub fn session_info(&self) -> &Demand {
+        &self.session_info
+    }
+
+    /// The past: revisions and the timelines of locks.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// Incidents and contention.
+    pub fn monitor(&self) -> &Monitor {
+        &self.monitor
+    }
+
+    /// Requests the session details that a view shows, and waits up to 1.5 s for a revision in which they are at most 5 s old.
+    pub async fn refresh_session_info(&self, view: &View) {
+        self.session_info.request(view);
+        if !self.mirror.current().info.status.allows_actions() {
+            // Session details are published only while the cluster is connected.
+            return;
+        }
+
+        let oldest = self.mirror.clock().ago(session_info::POLL_INTERVAL);
+        let is_fresh = |revision: &Revision| {
+            let report = &revision.session_report;
+            let watches = match view {
+                View::Lock { path } => report.watches.get(path).map(|watches| watches.at),
+                _ => Some(report.at),
+            };
+            report.at >= oldest && watches.is_some_and(|at| at >= oldest)
+        };
+
+        self.mirror.wait_for(SESSION_INFO_TIMEOUT, is_fresh).await;
+    }
+}
