@@ -7,7 +7,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::Record;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod, RecordingGap};
+use zooscope_protocol::history::{
+    ContentionMap, Direction, LockTimeline, RecordedPeriod, RecordingGap,
+};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat,
@@ -23,7 +25,7 @@ use crate::metrics::Metrics;
 use crate::mirror::{ChangeReceiver, MirrorStats};
 use crate::quota::Quota;
 use crate::recipes::Recipes;
-use crate::recorder::{ContentionQuery, Direction, IncidentRecord};
+use crate::recorder::{ContentionQuery, IncidentRecord};
 use crate::session_info::Demand;
 use crate::zookeeper;
 

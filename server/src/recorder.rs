@@ -27,7 +27,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::Revision;
-use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
+use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
 
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
@@ -42,7 +42,6 @@ use crate::telemetry;
 pub use contention::ContentionQuery;
 pub use incidents::IncidentRecord;
 pub use monitor::{IncidentChange, IncidentListener, Monitor};
-pub use reader::Direction;
 pub use timeline::LockRecords;
 
 /// Revisions that wait to be recorded. If there are more, they are dropped and leave a gap.

@@ -4,6 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Event, FindingScope, LockMode, SessionId, Severity, Timestamp, ZnodePath};
 
+/// In which direction the nearest change is searched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Direction {
+    Next,
+    Previous,
+}
+
 /// Answer to `GET /clusters/C/history`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -5,13 +5,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, HistoryStep, LockTimeline, RecordedPeriod,
+    ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, RecordedPeriod,
 };
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::clock;
-use crate::recorder::{ContentionQuery, Direction};
+use crate::recorder::ContentionQuery;
 
 pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
     Json(cluster.recorded_period())

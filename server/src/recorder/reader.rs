@@ -5,10 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
-use zooscope_protocol::history::ContenderEnd;
+use zooscope_protocol::history::{ContenderEnd, Direction};
 use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::file::ENDS;
@@ -26,14 +24,6 @@ pub(super) struct ZnodeRecord {
     pub(super) is_observed: bool,
     /// `false` if the znode ended between two files.
     pub(super) is_end_observed: bool,
-}
-
-/// In which direction the nearest change is searched.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Direction {
-    Next,
-    Previous,
 }
 
 pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<RecordedMoment> {

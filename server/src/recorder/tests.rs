@@ -1,7 +1,7 @@
 //! Files that are written and read again, compared with the revisions that were recorded.
 
 use zooscope_model::{Record, RecordedChanges, Revision, Tree, view_content, views};
-use zooscope_protocol::history::RecordedContender;
+use zooscope_protocol::history::{Direction, RecordedContender};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
@@ -9,7 +9,7 @@ use zooscope_protocol::{
 
 use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
-use super::reader::{Direction, nearest_change, read_lock, read_moment};
+use super::reader::{nearest_change, read_lock, read_moment};
 use super::timeline::LockRecords;
 use crate::options::HistoryLimits;
 
