@@ -7,12 +7,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::Revision;
 use zooscope_protocol::View;
+use zooscope_system::clock::Clock;
+use zooscope_system::retention::RetentionClock;
 
-use crate::clock::Clock;
 use crate::mirror::{self, Mirror};
 use crate::options::Options;
 use crate::recorder::{IncidentListener, Monitor, Recorder};
-use crate::retention::RetentionClock;
 use crate::session_info::{self, Demand, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.

@@ -491,7 +491,7 @@ mod tests {
 
     #[test]
     fn passwords_require_tls_to_remote_servers() {
-        let file = crate::secret::tests::secret_file("canary").into_temp_path();
+        let file = crate::testing::secret_file("canary").into_temp_path();
         let toml = |zookeeper: &str, table: &str| {
             format!(
                 "[[cluster]]\nzookeeper = '{zookeeper}'\n[cluster.{table}]\nscheme = 'digest'\nuser = 'a'\npassword_file = '{}'",

@@ -18,12 +18,11 @@ pub mod quota;
 pub mod recipes;
 pub mod recorder;
 pub mod reload;
-pub mod retention;
-pub mod secret;
 pub mod session_info;
-pub mod storage;
 pub mod stream;
 pub mod telemetry;
+#[cfg(test)]
+mod testing;
 pub mod zookeeper;
 
 use std::collections::HashMap;
@@ -37,6 +36,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_protocol::AuthMode;
+use zooscope_system::clock::Clock;
+use zooscope_system::retention::RetentionClock;
 
 use crate::actions::Actions;
 use crate::alerts::Alerts;
@@ -46,12 +47,12 @@ use crate::auth::authenticator::Cookies;
 use crate::auth::freeze::FreezeSwitch;
 use crate::auth::policy::RateLimit;
 use crate::auth::{Authenticator, Authorizer};
-use crate::clock::Clock;
 use crate::cluster::{Cluster, Services};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
-use crate::retention::RetentionClock;
+
+pub use zooscope_system::{retention, secret, storage};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const COMMIT: &str = env!("BUILD_COMMIT");

@@ -29,15 +29,15 @@ use tokio_util::task::TaskTracker;
 use zooscope_model::Revision;
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
+use zooscope_system::clock::Clock;
+use zooscope_system::error_chain;
+use zooscope_system::retention::RetentionClock;
 
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use self::writer::RecordingThread;
-use crate::clock::Clock;
 use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
-use crate::retention::RetentionClock;
 use crate::session_info::Demand;
-use crate::telemetry;
 
 pub use contention::ContentionQuery;
 pub use incidents::IncidentRecord;
@@ -343,7 +343,7 @@ impl Recorder {
         query: impl FnOnce(&Mutex<Periods>) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, Refusal> {
         let failed = |error: &dyn std::error::Error| {
-            tracing::error!(error = %telemetry::error_chain(error), "cannot read the recording");
+            tracing::error!(error = %error_chain(error), "cannot read the recording");
             let detail = "the recording of this time cannot be read; see the server's log";
             Refusal::new(RefusalCode::Internal, detail)
         };

@@ -27,10 +27,10 @@ use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_model::{LockWatches, SessionReport};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
+use zooscope_system::clock::ClockReading;
 
 pub use demand::Demand;
 
-use crate::clock::ClockReading;
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::zookeeper::Error;

@@ -6,6 +6,8 @@ use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
 
+pub use zooscope_system::error_chain;
+
 /// The ZooKeeper client would log each failed attempt with the address of the internal relay.
 const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
 
@@ -28,13 +30,4 @@ pub fn start(is_quiet: bool) {
     } else {
         builder.compact().init()
     }
-}
-
-/// The error and its causes on one line.
-pub fn error_chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
 }

@@ -91,7 +91,7 @@ pub(super) mod tests {
     use super::*;
     use crate::auth::tests::headers;
     use crate::config::auth::tests::check;
-    use crate::secret::tests::secret_file;
+    use crate::testing::secret_file;
 
     pub(in crate::auth) fn config() -> Proxy {
         let secret = secret_file("0123456789abcdef");

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use zooscope_protocol::ZnodePath;
+use zooscope_system::clock;
 
 use super::reader::retry_throttled;
-use crate::clock;
 use crate::zookeeper::{ConnectionState, Error, SessionHandle};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

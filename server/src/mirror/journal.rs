@@ -7,8 +7,7 @@ use tokio::sync::watch;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::view;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
-
-use crate::clock::Clock;
+use zooscope_system::clock::Clock;
 
 /// Events are numbered without gaps, so a reader notices what it missed.
 #[derive(Debug)]

@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use tokio::time::sleep_until;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_system::clock;
 
 use super::{Mirror, Reader};
-use crate::clock;
 use crate::zookeeper::{Error, Read, ReadResult};
 
 /// How often the directories of locks and queues are checked, and the whole tree, unless the rates below take longer.

@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
+use zooscope_system::clock::Clock;
 
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
-use crate::clock::Clock;
 use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.

@@ -11,9 +11,9 @@ use zooscope_protocol::{
     Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath,
     Zxid,
 };
+use zooscope_system::clock::Clock;
 
 use super::{EarlierValues, Journal, Reader};
-use crate::clock::Clock;
 use crate::options::Options;
 use crate::zookeeper::{Error, SessionHandle};
 

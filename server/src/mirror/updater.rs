@@ -10,13 +10,13 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_model::{PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
+use zooscope_system::clock;
 
 use super::Writer;
 use super::health::Health;
 use super::listings::{EVENT_DELAY, Listings, Reason};
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
-use crate::clock;
 use crate::session_info::Demand;
 use crate::zookeeper::{ChildWatch, ConnectionState, Error};
 

@@ -11,8 +11,7 @@ use serde::Serialize;
 use zooscope_model::{RecordedZnode, ZnodeChange};
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
-
-use crate::storage::{FileError, open_database, private_file};
+use zooscope_system::storage::{FileError, open_database, private_file};
 
 pub(super) const SCHEMA_VERSION: i64 = 1;
 

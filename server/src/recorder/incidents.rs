@@ -8,10 +8,10 @@ use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath};
+use zooscope_system::clock::ClockReading;
 
 use super::masks::Masks;
 use super::summary::KEEP_MS;
-use crate::clock::ClockReading;
 
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);

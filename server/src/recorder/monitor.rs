@@ -13,17 +13,17 @@ use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::{
     ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath,
 };
+use zooscope_system::clock::{self, ClockReading};
+use zooscope_system::error_chain;
+use zooscope_system::retention::RetentionClock;
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
 use super::masks::Masks;
 use super::summary::SummaryDatabase;
-use crate::clock::{self, ClockReading};
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::retention::RetentionClock;
 use crate::session_info::Demand;
-use crate::telemetry::error_chain;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use rusqlite::{Connection, ErrorCode};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::RecordingGap;
+use zooscope_system::storage::open_read_only;
 
 use super::file::SCHEMA_VERSION;
 use crate::options::HistoryLimits;
-use crate::storage::open_read_only;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
 const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;

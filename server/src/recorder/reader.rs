@@ -8,9 +8,9 @@ use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
 use zooscope_protocol::history::{ContenderEnd, Direction};
 use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_system::storage::open_read_only;
 
 use super::file::ENDS;
-use crate::storage::open_read_only;
 
 /// A row of `znode`.
 #[derive(Debug, Clone)]

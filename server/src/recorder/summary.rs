@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior};
+use zooscope_system::clock::Clock;
+use zooscope_system::error_chain;
+use zooscope_system::storage::{create_private_folder, private_file};
 
 use super::periods::is_damage;
-use crate::clock::Clock;
-use crate::storage::{create_private_folder, private_file};
-use crate::telemetry::error_chain;
 
 /// How long contention and incidents are kept.
 pub(super) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;

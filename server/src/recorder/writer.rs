@@ -15,15 +15,15 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
     ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
 };
+use zooscope_system::clock::ClockReading;
+use zooscope_system::error_chain;
+use zooscope_system::storage::create_private_folder;
 
 use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
-use crate::clock::ClockReading;
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
-use crate::storage::create_private_folder;
-use crate::telemetry::error_chain;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that woke up for each revision would compete with the stream for a processor.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
+use zooscope_system::clock::ClockReading;
 
 use super::responses::SessionDump;
 use super::server::{OwnSession, ServerAnswer};
 use super::server_clock::ServerClock;
-use crate::clock::ClockReading;
 
 /// How late a request may extend its session's expiry: by one tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and half a
 /// tick until a follower reports it to the leader.

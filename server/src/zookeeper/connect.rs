@@ -8,9 +8,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use zooscope_protocol::ZnodePath;
+use zooscope_system::secret::{Secret, read_certificates, read_private_key};
 
 use super::KerberosLogin;
-use crate::secret::{Secret, read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectOptions {

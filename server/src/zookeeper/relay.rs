@@ -25,11 +25,11 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_protocol::Zxid;
+use zooscope_system::error_chain;
 
 use self::handshake::{ConnectFailure, ServerStream};
 use self::requests::forward_requests;
 use super::{ConnectOptions, Credentials, KerberosLogin, Server, srvr};
-use crate::telemetry::error_chain;
 
 /// Applies to all steps together until a server has opened the session.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

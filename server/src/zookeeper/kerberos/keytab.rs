@@ -6,9 +6,9 @@ use std::path::Path;
 
 use krb5_gss::kerberos::keytab::{Keytab, KeytabEntry};
 use zeroize::Zeroizing;
+use zooscope_system::secret::read_private_bytes;
 
 use super::Key;
-use crate::secret::read_private_bytes;
 
 const MAX_LISTED_PRINCIPALS: usize = 5;
 const VERSION_BYTES: usize = 2;

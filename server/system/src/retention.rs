@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use zooscope_protocol::Timestamp;
 
 use crate::clock::{Clock, ClockReading};
+use crate::error_chain;
 use crate::storage::write_atomic;
-use crate::telemetry::error_chain;
 
 const FILE: &str = "retention-clock";
 const SAVE_INTERVAL: Duration = Duration::from_secs(600);

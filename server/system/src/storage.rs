@@ -50,7 +50,7 @@ impl FileError {
 
 /// Locks the data folder, which is created if it is missing, until the returned file is dropped. Two consoles on one folder
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
-pub(crate) fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
+pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     std::fs::create_dir_all(data_dir)
         .map_err(|source| FileError::new("create", data_dir, source))?;
     let path = data_dir.join(LOCK_FILE);
@@ -79,12 +79,12 @@ fn check_format(data_dir: &Path) -> Result<(), Error> {
 }
 
 /// Replaces a file, and returns when the new contents are on disk. After a crash, the file has its old or its new contents.
-pub(crate) fn write_atomic(path: &Path, contents: &[u8]) -> Result<(), FileError> {
+pub fn write_atomic(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     replace(path, contents, true).map_err(|source| FileError::new("write", path, source))
 }
 
 /// Like [`write_atomic`], but doesn't wait for the disk: a power failure can lose the new contents.
-pub(crate) fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileError> {
+pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     replace(path, contents, false).map_err(|source| FileError::new("write", path, source))
 }
 
@@ -104,7 +104,7 @@ fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
 }
 
 /// Makes new and renamed files of a folder durable.
-pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
+pub fn sync_folder(path: &Path) -> io::Result<()> {
     let path = if path.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -114,20 +114,20 @@ pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Options to create a file that only the server's own user can read.
-pub(crate) fn private_file() -> OpenOptions {
+pub fn private_file() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).create(true).mode(0o600);
     options
 }
 
 /// Creates a folder and its missing parents, which only the server's own user can read.
-pub(crate) fn create_private_folder(path: &Path) -> Result<(), FileError> {
+pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     created.map_err(|source| FileError::new("create", path, source))
 }
 
 /// Opens a database for writing. An empty file gets the schema. Also returns the schema version that the file has.
-pub(crate) fn open_database(
+pub fn open_database(
     path: &Path,
     synchronous: &str,
     version: i64,
@@ -157,7 +157,7 @@ fn schema_version(connection: &Connection) -> rusqlite::Result<i64> {
 }
 
 /// Opens a database for reading, also in a read-only folder.
-pub(crate) fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
+pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let configure = |connection: Connection| {
         connection.busy_timeout(BUSY_TIMEOUT)?;

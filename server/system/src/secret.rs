@@ -150,11 +150,11 @@ pub fn random_id() -> String {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
 
     /// Only its owner can read it.
-    pub(crate) fn secret_file(text: &str) -> tempfile::NamedTempFile {
+    fn secret_file(text: &str) -> tempfile::NamedTempFile {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         file

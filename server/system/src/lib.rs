@@ -1,0 +1,15 @@
+#![doc = include_str!("../README.md")]
+
+pub mod clock;
+pub mod retention;
+pub mod secret;
+pub mod storage;
+
+/// The error and its causes on one line.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.source());
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
+}
