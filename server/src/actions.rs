@@ -19,6 +19,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use zooscope_cluster::Mirror;
 use zooscope_model::Revision;
 use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
 use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody};
@@ -32,7 +33,6 @@ use crate::auth::policy::Requirements;
 use crate::auth::visibility::VisibleRevision;
 use crate::auth::{Justification, Permit, Principal};
 use crate::lease::{Lease, LeaseStore};
-use crate::mirror::Mirror;
 use approvals::{ApprovalRequest, Approvals};
 use bulk::BulkJobs;
 use executor::Execution;

@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_cluster::{IncidentChange, IncidentListener};
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{Finding, FindingScope, PathPattern, Role, Severity, Timestamp, ZnodePath};
 
 use crate::auth::Authorizer;
 use crate::metrics::Metrics;
-use crate::recorder::{IncidentChange, IncidentListener};
 use crate::secret::{Secret, sha256};
 use crate::storage::write_atomic_unsynced;
 use crate::telemetry::error_chain;

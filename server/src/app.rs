@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_cluster::{
+    ChangeReceiver, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
+};
 use zooscope_model::Record;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{
@@ -19,14 +22,10 @@ use zooscope_protocol::{
 use crate::audit::AuditLog;
 use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::auth::{Authenticator, Authorizer, Permission, Principal, Visibility};
-use crate::cluster::Cluster;
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
-use crate::mirror::{ChangeReceiver, MirrorStats};
 use crate::quota::Quota;
 use crate::recipes::Recipes;
-use crate::recorder::{ContentionQuery, IncidentRecord};
-use crate::session_info::Demand;
 use crate::zookeeper;
 
 /// The state that all requests share.

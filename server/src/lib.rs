@@ -6,24 +6,18 @@ pub mod app;
 pub mod audit;
 pub mod auth;
 pub mod clock;
-pub mod cluster;
 pub mod config;
 pub mod http;
 pub mod http_client;
 pub mod lease;
 pub mod metrics;
-pub mod mirror;
-pub mod options;
 pub mod quota;
 pub mod recipes;
-pub mod recorder;
 pub mod reload;
-pub mod session_info;
 pub mod stream;
 pub mod telemetry;
 #[cfg(test)]
 mod testing;
-pub mod zookeeper;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -35,6 +29,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_cluster::{Cluster, Services};
 use zooscope_protocol::AuthMode;
 use zooscope_system::clock::Clock;
 use zooscope_system::retention::RetentionClock;
@@ -47,11 +42,11 @@ use crate::auth::authenticator::Cookies;
 use crate::auth::freeze::FreezeSwitch;
 use crate::auth::policy::RateLimit;
 use crate::auth::{Authenticator, Authorizer};
-use crate::cluster::{Cluster, Services};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
 
+pub use zooscope_cluster::zookeeper;
 pub use zooscope_system::{retention, secret, storage};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

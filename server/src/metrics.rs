@@ -5,9 +5,8 @@ use std::sync::Arc;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use zooscope_cluster::QueryCounts;
 use zooscope_protocol::api::AuditEntry;
-
-use crate::session_info::QueryCounts;
 
 pub type Labels = Vec<(&'static str, String)>;
 

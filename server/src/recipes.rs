@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use zooscope_cluster::Mirror;
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 
 use crate::config::recipe::{from_toml, to_toml};
-use crate::mirror::Mirror;
 use crate::storage::{FileError, write_atomic};
 
 #[derive(Debug)]

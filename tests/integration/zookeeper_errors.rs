@@ -13,7 +13,7 @@ use harness::{Console, Fixture, TIMEOUT};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, CreateOptions, Permission};
-use zooscope::zookeeper::{ConnectOptions, ConnectString, Error, SessionHandle, TlsFiles};
+use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, Error, SessionHandle, TlsFiles};
 use zooscope_protocol::{Action, Outcome, Refusal, RefusalCode};
 
 async fn open_error(connect: &str, tls: Option<TlsFiles>) -> Error {

@@ -12,7 +12,7 @@ use harness::zookeeper::{self, PrivateZooKeeper, SESSION_TIMEOUT};
 use harness::{Console, TIMEOUT, write_private_file};
 use tokio::net::TcpListener;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
-use zooscope::zookeeper::{
+use zooscope_cluster::zookeeper::{
     ConnectOptions, ConnectString, Credentials, KerberosLogin, SessionHandle,
 };
 

@@ -5,7 +5,7 @@ use harness::queue_fixture::{dead_letter_action, requeue_action};
 use harness::zookeeper::{self, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, SESSION_TIMEOUT};
 use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
-use zooscope::zookeeper::{ConnectOptions, ConnectString, SessionHandle};
+use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, SessionHandle};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
 use zooscope_protocol::{Action, Bytes, Refusal, RefusalCode, ZnodePath};
 

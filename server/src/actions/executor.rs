@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
+use zooscope_cluster::Mirror;
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{AuditEntry, AuditIdentity, ExecuteRequest};
@@ -27,7 +28,6 @@ use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
 use crate::clock;
 use crate::config::Cluster;
-use crate::mirror::Mirror;
 use crate::telemetry::error_chain;
 use crate::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use zooscope_cluster::WATCHES_INTERVAL;
 use zooscope_model::{
     Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, unchecked_locks,
     views,
@@ -17,8 +18,8 @@ use zooscope_protocol::{
 use super::acl::{acl_changed, hash_passwords};
 use super::{ActionContext, check_live};
 use crate::audit::{Filter, ZnodeSnapshot};
+use crate::clock;
 use crate::secret::sha256_hex;
-use crate::{clock, session_info};
 
 /// How long to wait for an item that is about to return to its queue.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -56,7 +57,7 @@ impl ActionContext {
     /// Polls the watches of an action's locks until the holder check is conclusive or times out.
     async fn refresh_lock_watches(&self, action: &Action) {
         let deadline = Instant::now() + HOLDER_CHECK_TIMEOUT;
-        let oldest = clock::ago(session_info::WATCHES_INTERVAL);
+        let oldest = clock::ago(WATCHES_INTERVAL);
 
         let reported_at = |revision: &Revision, lock: &ZnodePath| {
             revision

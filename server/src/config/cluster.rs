@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
+use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_model::Declarations;
 use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
 use super::{Config, Error, invalid, is_loopback, read_secret};
-use crate::options::{AdminUrl, HistoryLimits, Options, ReadRate};
 use crate::secret::Secret;
 use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles};
 

@@ -3,6 +3,7 @@
 use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_cluster::ContentionQuery;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, RecordedPeriod,
@@ -11,7 +12,6 @@ use zooscope_protocol::history::{
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::clock;
-use crate::recorder::ContentionQuery;
 
 pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
     Json(cluster.recorded_period())

@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
@@ -20,7 +21,6 @@ use crate::app::ClusterContext;
 use crate::audit::{Filter, describe_action};
 use crate::auth::Permission;
 use crate::clock;
-use crate::recorder::IncidentRecord;
 use crate::telemetry::error_chain;
 
 /// The maximum number of entries of the audit log that are read for a page.

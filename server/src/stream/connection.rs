@@ -22,6 +22,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, tungstenite};
+use zooscope_cluster::{ChangeReceiver, MirrorStats};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
@@ -32,7 +33,6 @@ use super::{Streams, acquire_stream};
 use crate::actions::Actions;
 use crate::app::{App, MirroredCluster};
 use crate::auth::Principal;
-use crate::mirror::{ChangeReceiver, MirrorStats};
 use crate::{VERSION, clock, telemetry};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);

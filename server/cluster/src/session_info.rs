@@ -41,7 +41,7 @@ use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
 use server::{OwnSession, ServerAnswer};
 
 /// The shortest time between two queries for sessions.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest time between two queries for watches.
 pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest time between two queries for the owners of unreadable znodes. A slow `dump` gets a longer pause, by this factor.
@@ -83,7 +83,7 @@ impl QueryCounts {
 
 /// Queries the servers of one cluster. The mirror's follower publishes the reports.
 #[derive(Debug)]
-pub struct SessionPoller {
+pub(crate) struct SessionPoller {
     chroot: ZnodePath,
     mirror: Mirror,
     demand: Demand,
@@ -121,7 +121,7 @@ struct DueQueries {
 
 impl SessionPoller {
     /// Also returns the receiver of its reports.
-    pub fn new(
+    pub(crate) fn new(
         options: &Arc<Options>,
         mirror: Mirror,
         demand: Demand,
@@ -151,7 +151,7 @@ impl SessionPoller {
         (poller, receiver)
     }
 
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         loop {
             let requested = self.demand.current(Instant::now());
             let due = self.due_queries(&requested);

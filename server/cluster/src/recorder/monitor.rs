@@ -75,7 +75,7 @@ struct Sampling {
 }
 
 impl Monitor {
-    pub fn open(
+    pub(crate) fn open(
         options: &Options,
         mirror: Mirror,
         session_info: Demand,
@@ -110,7 +110,7 @@ impl Monitor {
         })
     }
 
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut ticks = clock::ticks(INTERVAL);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let monitor = self.clone();

@@ -35,7 +35,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Follows one cluster until cancelled. `session_reports` are published while it is connected.
-pub async fn follow(
+pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
     session_info: Demand,

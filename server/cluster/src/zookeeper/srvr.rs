@@ -13,14 +13,14 @@ pub(super) const MAX_ANSWER_BYTES: u64 = 64 * 1024;
 
 /// The program that a server runs. The default stands for a server that did not answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServerSoftware {
-    pub kind: ServerKind,
+pub(crate) struct ServerSoftware {
+    pub(crate) kind: ServerKind,
     /// Such as `3.8.0`.
-    pub version: Option<String>,
+    pub(crate) version: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ServerKind {
+pub(crate) enum ServerKind {
     /// ZooKeeper 3.6 or newer.
     #[default]
     Current,

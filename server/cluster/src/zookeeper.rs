@@ -10,8 +10,7 @@ mod srvr;
 pub use connect::{ConnectOptions, ConnectString, Credentials, Server, TlsFiles};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
-pub use session::{
-    ChildWatch, CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent,
-    Write,
-};
-pub use srvr::{ServerKind, ServerSoftware};
+pub use session::{CommitError, SessionHandle, Write};
+
+pub(crate) use session::{ChildWatch, ConnectionState, Read, ReadResult, Watch, WatchEvent};
+pub(crate) use srvr::{ServerKind, ServerSoftware};

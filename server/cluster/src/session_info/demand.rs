@@ -56,7 +56,7 @@ impl Demand {
 
     /// Requests the owners of the unreadable znodes in the newest published revision. The request waits until session details are
     /// needed.
-    pub fn request_owners(&self) {
+    pub(crate) fn request_owners(&self) {
         self.0.requests.lock().owners = true;
         self.0.changed.notify_one();
     }
@@ -80,7 +80,7 @@ impl Demand {
     }
 
     /// Requests the watches of these locks as they are at the time `since` or later.
-    pub(crate) fn request_watches<'a>(
+    pub fn request_watches<'a>(
         &self,
         locks: impl IntoIterator<Item = &'a ZnodePath>,
         since: Timestamp,

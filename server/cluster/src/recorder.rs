@@ -63,7 +63,7 @@ pub struct Recorder {
 
 impl Recorder {
     /// Records the revisions of a mirror from now on, unless `keep_days` is 0.
-    pub fn start(
+    pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
         session_info: &Demand,

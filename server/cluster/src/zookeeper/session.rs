@@ -60,7 +60,7 @@ enum Purpose {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectionState {
+pub(crate) enum ConnectionState {
     Connected,
     /// The server has lost its quorum.
     ReadOnly,
@@ -69,17 +69,17 @@ pub enum ConnectionState {
 
 /// A recursive watch on everything below the chroot. The connection is closed if its events are not received fast enough.
 #[derive(Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     watcher: zk::PersistentWatcher,
     relay: Arc<RelayState>,
 }
 
 /// A watch for the next change of a directory's children. The server checks the ACL of the directory, not that of the child.
 #[derive(Debug)]
-pub struct ChildWatch(zk::OneshotWatcher);
+pub(crate) struct ChildWatch(zk::OneshotWatcher);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum WatchEvent {
+pub(crate) enum WatchEvent {
     Znode {
         kind: EventKind,
         path: ZnodePath,
@@ -96,7 +96,7 @@ pub enum WatchEvent {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Read {
+pub(crate) enum Read {
     /// Data and stat.
     Data(ZnodePath),
     /// A multi-read has no such operation, and returns the data too.
@@ -105,19 +105,19 @@ pub enum Read {
 }
 
 impl Read {
-    pub fn path(&self) -> &ZnodePath {
+    pub(crate) fn path(&self) -> &ZnodePath {
         let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
         path
     }
 
-    pub fn into_path(self) -> ZnodePath {
+    pub(crate) fn into_path(self) -> ZnodePath {
         let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
         path
     }
 }
 
 #[derive(Debug, Clone)]
-pub enum ReadResult {
+pub(crate) enum ReadResult {
     Data(Vec<u8>, Stat),
     Stat(Stat),
     /// The names in no particular order.
@@ -270,15 +270,15 @@ impl SessionHandle {
     }
 
     /// The server of the connect string that it uses.
-    pub fn server(&self) -> Option<Server> {
+    pub(crate) fn server(&self) -> Option<Server> {
         self.relay.state.server.lock().clone()
     }
 
-    pub fn timeout(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         self.client.session_timeout()
     }
 
-    pub fn connection_state(&self) -> ConnectionState {
+    pub(crate) fn connection_state(&self) -> ConnectionState {
         match self.client.state() {
             zk::SessionState::SyncConnected => ConnectionState::Connected,
             zk::SessionState::ConnectedReadOnly => ConnectionState::ReadOnly,
@@ -288,28 +288,28 @@ impl SessionHandle {
 
     /// Counts the requests of other clients. Only the difference of two counts has a meaning; writes may count twice. `None` if the
     /// server does not answer `srvr`.
-    pub async fn count_other_requests(&self) -> Option<i64> {
+    pub(crate) async fn count_other_requests(&self) -> Option<i64> {
         let server = self.relay.state.server.lock().clone()?;
         let requests = count_requests(&server).await?;
         Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
-    pub fn software(&self) -> &ServerSoftware {
+    pub(crate) fn software(&self) -> &ServerSoftware {
         &self.software
     }
 
     /// Whether [`Self::read`] needs only one request.
-    pub fn has_multi_read(&self) -> bool {
+    pub(crate) fn has_multi_read(&self) -> bool {
         self.software.kind == ServerKind::Current
     }
 
     /// The newest transaction that the server has named in a reply.
-    pub fn last_zxid(&self) -> Zxid {
+    pub(crate) fn last_zxid(&self) -> Zxid {
         Zxid(self.relay.state.last_zxid.load(Ordering::Relaxed))
     }
 
     /// Waits until the session's first connection has ended. The client then reconnects by itself, but events are lost.
-    pub fn disconnected(&self) -> impl Future<Output = Error> + use<> {
+    pub(crate) fn disconnected(&self) -> impl Future<Output = Error> + use<> {
         let mut states = self.first_state.clone();
         async move {
             match states.changed().await {
@@ -321,7 +321,7 @@ impl SessionHandle {
     }
 
     /// Only for [`ServerKind::Current`]. Fails with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
-    pub async fn watch(&self) -> Result<Watch, Error> {
+    pub(crate) async fn watch(&self) -> Result<Watch, Error> {
         let has_watch = &self.relay.state.has_recursive_watch;
         has_watch.store(true, Ordering::Relaxed);
         let watcher = with_timeout(
@@ -338,7 +338,7 @@ impl SessionHandle {
     }
 
     /// Lists a directory and sets a child watch on it.
-    pub async fn watch_children(
+    pub(crate) async fn watch_children(
         &self,
         path: &ZnodePath,
     ) -> Result<(Vec<String>, ChildWatch), Error> {
@@ -349,7 +349,7 @@ impl SessionHandle {
     }
 
     /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in the order of the reads.
-    pub async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+    pub(crate) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         if !self.has_multi_read() {
             return try_join_all(reads.iter().map(|read| self.read_one(read))).await;
         }
@@ -415,7 +415,7 @@ impl SessionHandle {
     }
 
     /// The data of `/zookeeper/config`, also with a chroot. Servers before 3.5 answer [`Error::NoNode`].
-    pub async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
         Ok(with_timeout(self.client.get_config()).await?.0)
     }
 
@@ -582,13 +582,13 @@ impl SessionHandle {
 
 impl ChildWatch {
     /// Also returns when the session ends.
-    pub async fn fired(self) {
+    pub(crate) async fn fired(self) {
         self.0.changed().await;
     }
 }
 
 impl Watch {
-    pub async fn next(&mut self) -> WatchEvent {
+    pub(crate) async fn next(&mut self) -> WatchEvent {
         let event = self.watcher.changed().await;
         let kind = match event.event_type {
             zk::EventType::NodeCreated => EventKind::Created,

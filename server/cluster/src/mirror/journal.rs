@@ -20,7 +20,7 @@ pub struct Journal {
 
 impl Journal {
     /// Keeps the newest `capacity` events, at least one.
-    pub fn new(capacity: usize, clock: Clock) -> Self {
+    pub(crate) fn new(capacity: usize, clock: Clock) -> Self {
         Self {
             capacity: capacity.max(1),
             clock,
@@ -43,7 +43,7 @@ impl Journal {
     }
 
     /// Records a change of a znode.
-    pub fn record_change(
+    pub(crate) fn record_change(
         &self,
         kind: EventKind,
         path: ZnodePath,
@@ -74,7 +74,7 @@ impl Journal {
     }
 
     /// The number of the newest event.
-    pub fn newest(&self) -> watch::Receiver<u64> {
+    pub(crate) fn newest(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
     }
 

@@ -152,7 +152,7 @@ fn split_chroot(text: &str) -> (&str, &str) {
 
 impl Server {
     /// The host, with brackets if it is an IPv6 address.
-    pub fn bracketed(&self) -> String {
+    pub(crate) fn bracketed(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]", self.host)
         } else {
@@ -165,7 +165,7 @@ impl Server {
     }
 
     /// Sends a four-letter word to the client port. The server answers and closes the connection.
-    pub async fn send_word(
+    pub(crate) async fn send_word(
         &self,
         word: &str,
         max_answer_bytes: u64,

@@ -15,8 +15,9 @@ mod throttle;
 mod updater;
 mod values;
 
-pub use follower::follow;
+pub(crate) use follower::follow;
 pub use journal::Journal;
 pub use reader::Reader;
-pub use store::{ChangeReceiver, Mirror, MirrorStats, Writer, create};
+pub use store::{ChangeReceiver, Mirror, MirrorStats};
+pub(crate) use store::{Writer, create};
 pub use values::EarlierValues;

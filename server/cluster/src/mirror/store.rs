@@ -61,7 +61,7 @@ pub struct ChangeReceiver {
 
 /// Changes the tree. Changes become visible with [`Writer::publish`].
 #[derive(Debug)]
-pub struct Writer {
+pub(crate) struct Writer {
     pub(super) mirror: Mirror,
     pub(super) tree: Tree,
     pub(super) info: ClusterInfo,
@@ -69,7 +69,7 @@ pub struct Writer {
 }
 
 /// Creates the mirror of a cluster, and its only writer.
-pub fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
+pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
     let now = clock.now();
     let info = ClusterInfo {
         name: options.name.clone(),
@@ -143,12 +143,12 @@ impl Mirror {
     }
 
     /// The follower's session while it is connected.
-    pub(crate) fn session(&self) -> Option<SessionHandle> {
+    pub fn session(&self) -> Option<SessionHandle> {
         self.reader().map(|reader| reader.session.clone())
     }
 
     /// Reads from ZooKeeper no faster than the cluster's limits allow. `None` while there is no session.
-    pub(crate) fn reader(&self) -> Option<Arc<Reader>> {
+    pub fn reader(&self) -> Option<Arc<Reader>> {
         self.state.reader.lock().clone()
     }
 
@@ -267,7 +267,7 @@ impl Mirror {
     }
 
     /// Sends each new revision to a recorder. A slow recorder misses revisions.
-    pub fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
+    pub(crate) fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
         self.state.recorder.set(recorder).ok();
     }
 

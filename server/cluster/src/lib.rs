@@ -1,0 +1,17 @@
+#![doc = include_str!("../README.md")]
+
+mod cluster;
+mod mirror;
+mod options;
+mod recorder;
+mod session_info;
+pub mod zookeeper;
+
+pub use cluster::{Cluster, Services};
+pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader};
+pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
+pub use recorder::{
+    ContentionQuery, IncidentChange, IncidentListener, IncidentRecord, LockRecords, Monitor,
+    Recorder,
+};
+pub use session_info::{Demand, QueryCounts, WATCHES_INTERVAL};
