@@ -118,6 +118,9 @@ impl Recorder {
     }
 
     /// The revision at a time. It has the thresholds of the newest one.
+    ///
+    /// # Errors
+    /// If `at` is in the future, before the recording, not written yet, or in a file that cannot be read.
     pub async fn revision_at(
         &self,
         at: Timestamp,
@@ -185,7 +188,10 @@ impl Recorder {
         Ok(Some(revision))
     }
 
-    /// The time of the nearest change of a lock. Hidden znodes are skipped.
+    /// The time of the nearest change of one lock, or of any. Znodes that `is_visible` rejects are skipped.
+    ///
+    /// # Errors
+    /// If a file cannot be read. A damaged one is set aside instead.
     pub async fn nearest_change(
         &self,
         from: Timestamp,
@@ -222,6 +228,9 @@ impl Recorder {
     }
 
     /// The records of a lock in a range of time.
+    ///
+    /// # Errors
+    /// If the range has more than 100,000 contenders, or a file cannot be read.
     pub async fn lock_records(
         &self,
         lock: ZnodePath,
@@ -323,6 +332,7 @@ impl Recorder {
             .make_room(&self.folder, self.limits, self.retention.now())
     }
 
+    /// Why nothing was recorded at this time. `None` if it was recorded, or is before the recording.
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
         self.periods
             .lock()

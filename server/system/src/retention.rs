@@ -19,6 +19,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(600);
 /// The greatest speed as a multiple of real time. Above 1, so that it catches up after the console was stopped.
 const MAX_SPEED: i64 = 2;
 
+/// Follows a wall clock at no more than twice the speed of real time. Its reading is saved in the data folder.
 #[derive(Debug)]
 pub struct RetentionClock {
     path: PathBuf,
@@ -76,7 +77,7 @@ impl RetentionClock {
         last.time
     }
 
-    /// Also saves when the server stops.
+    /// Saves the reading every ten minutes, and when `stop` is cancelled.
     pub async fn save_periodically(self: Arc<Self>, stop: CancellationToken) {
         while !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL))

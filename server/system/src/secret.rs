@@ -16,11 +16,15 @@ pub struct Secret(Zeroizing<String>);
 impl Secret {
     const MAX_FILE_BYTES: u64 = 64 * 1024;
 
+    /// Takes the text without copying it.
     pub fn new(text: String) -> Self {
         Self(Zeroizing::new(text))
     }
 
     /// Reads a file that contains only the secret, and that other users cannot read.
+    ///
+    /// # Errors
+    /// Those of [`read_private_file`], or if the file has not exactly one line.
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
@@ -35,6 +39,7 @@ impl Secret {
         Ok(Self::new(line.to_owned()))
     }
 
+    /// The plain text. It must not reach a log or an error.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -54,12 +59,18 @@ impl std::fmt::Debug for Secret {
 }
 
 /// Reads a file that other users cannot read.
+///
+/// # Errors
+/// Those of [`read_private_bytes`], or if the file is not UTF-8.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
     String::from_utf8(read_private_bytes(path)?)
         .map_err(|_| format!("`{}` is not UTF-8 text", path.display()))
 }
 
 /// Like [`read_private_file`], for a binary file.
+///
+/// # Errors
+/// Advice for the operator if the file is unreadable, longer than 64 KiB, or accessible to others.
 pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
     use std::os::unix::fs::MetadataExt as _;
 
@@ -111,6 +122,10 @@ fn is_trusted_group(group: u32) -> bool {
         .any(|trusted| trusted == group)
 }
 
+/// Reads the certificates of a PEM file, in their order.
+///
+/// # Errors
+/// If the file is unreadable, invalid or has no certificate.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
@@ -122,15 +137,21 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, St
     }
 }
 
+/// Reads the first key of a PEM file.
+///
+/// # Errors
+/// Those of [`read_private_file`], or if the file has no key.
 pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     PrivateKeyDer::from_pem_slice(read_private_file(path)?.as_bytes())
         .map_err(|_| format!("`{}`: the file contains no private key", path.display()))
 }
 
+/// The digest of FIPS 180-4.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 
+/// Like [`sha256`], as 64 hexadecimal digits in lower case.
 pub fn sha256_hex(bytes: &[u8]) -> String {
     hex::encode(sha256(bytes))
 }

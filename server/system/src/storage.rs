@@ -16,6 +16,7 @@ const FORMAT: u32 = 1;
 /// How long a connection waits for the lock of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Why the data folder cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
@@ -30,6 +31,7 @@ pub enum Error {
     File(#[from] FileError),
 }
 
+/// An I/O error with the file that it is about.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} `{path}`")]
 pub struct FileError {
@@ -39,6 +41,7 @@ pub struct FileError {
 }
 
 impl FileError {
+    /// `operation` is a verb that completes "cannot …".
     pub fn new(operation: &'static str, path: &Path, source: io::Error) -> Self {
         Self {
             operation,
@@ -50,6 +53,9 @@ impl FileError {
 
 /// Locks the data folder, which is created if it is missing, until the returned file is dropped. Two consoles on one folder
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
+///
+/// # Errors
+/// If another process has the lock, a newer release wrote the folder, or it is not writable.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     std::fs::create_dir_all(data_dir)
         .map_err(|source| FileError::new("create", data_dir, source))?;
@@ -79,11 +85,17 @@ fn check_format(data_dir: &Path) -> Result<(), Error> {
 }
 
 /// Replaces a file, and returns when the new contents are on disk. After a crash, the file has its old or its new contents.
+///
+/// # Errors
+/// If the folder is not writable or the disk is full.
 pub fn write_atomic(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     replace(path, contents, true).map_err(|source| FileError::new("write", path, source))
 }
 
 /// Like [`write_atomic`], but doesn't wait for the disk: a power failure can lose the new contents.
+///
+/// # Errors
+/// Those of [`write_atomic`].
 pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     replace(path, contents, false).map_err(|source| FileError::new("write", path, source))
 }
@@ -104,6 +116,9 @@ fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
 }
 
 /// Makes new and renamed files of a folder durable.
+///
+/// # Errors
+/// If the folder cannot be opened, or `fsync` fails.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     let path = if path.as_os_str().is_empty() {
         Path::new(".")
@@ -121,12 +136,18 @@ pub fn private_file() -> OpenOptions {
 }
 
 /// Creates a folder and its missing parents, which only the server's own user can read.
+///
+/// # Errors
+/// If a parent is a file or not writable. An existing folder is no error.
 pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     created.map_err(|source| FileError::new("create", path, source))
 }
 
 /// Opens a database for writing. An empty file gets the schema. Also returns the schema version that the file has.
+///
+/// # Errors
+/// If the file is missing or damaged, or stays locked for 5 s.
 pub fn open_database(
     path: &Path,
     synchronous: &str,
@@ -157,6 +178,9 @@ fn schema_version(connection: &Connection) -> rusqlite::Result<i64> {
 }
 
 /// Opens a database for reading, also in a read-only folder.
+///
+/// # Errors
+/// If the file is missing or no database.
 pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let configure = |connection: Connection| {

@@ -27,7 +27,7 @@ const NAME_BYTES: usize = 56;
 /// The size of a stat and the framing around it.
 const STAT_BYTES: usize = 88;
 
-/// Reads over one session.
+/// Reads over the mirror's session, within its rate limits.
 #[derive(Debug)]
 pub struct Reader {
     pub(super) session: SessionHandle,
@@ -80,7 +80,10 @@ impl Reader {
         }
     }
 
-    /// After [`Error::NoAuth`], the mirror drops the znode's data too.
+    /// The whole data of a znode. After [`Error::NoAuth`], the mirror drops its copy too.
+    ///
+    /// # Errors
+    /// Those of [`SessionHandle::data`]. A throttled request is retried.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
         let answer = self
             .send(
@@ -95,6 +98,10 @@ impl Reader {
         answer
     }
 
+    /// The ACL with the stat that has its version.
+    ///
+    /// # Errors
+    /// Those of [`SessionHandle::acl_and_stat`]. A throttled request is retried.
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES)
             .await

@@ -111,6 +111,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
 }
 
 impl Mirror {
+    /// The newest revision. Before the first scan has completed, its tree is empty.
     pub fn current(&self) -> Arc<Revision> {
         self.revisions.borrow().clone()
     }
@@ -133,6 +134,7 @@ impl Mirror {
         &self.state.clock
     }
 
+    /// Changes of znodes and of the status, since the start.
     pub fn journal(&self) -> &Journal {
         &self.state.journal
     }
@@ -142,7 +144,7 @@ impl Mirror {
         &self.state.values
     }
 
-    /// The follower's session while it is connected.
+    /// The mirror's own session, for single reads that bypass its rate limits. `None` while there is no session.
     pub fn session(&self) -> Option<SessionHandle> {
         self.reader().map(|reader| reader.session.clone())
     }
@@ -152,6 +154,7 @@ impl Mirror {
         self.state.reader.lock().clone()
     }
 
+    /// Takes constant time.
     pub fn stats(&self) -> MirrorStats {
         let revision = self.current();
         MirrorStats {
@@ -172,6 +175,7 @@ impl Mirror {
         }
     }
 
+    /// The receiver also reports changes from before this call once.
     pub fn changes(&self) -> ChangeReceiver {
         ChangeReceiver {
             mirror: self.clone(),
@@ -189,6 +193,9 @@ impl Mirror {
     }
 
     /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
+    ///
+    /// # Errors
+    /// [`Error::NotConnected`] while there is no session, [`Error::NoNode`], or the error of a request.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
         let reader = self.reader().ok_or(Error::NotConnected)?;
         let session = &reader.session;

@@ -49,6 +49,7 @@ pub struct IncidentChange<'a> {
     pub recorded_at: Option<Timestamp>,
 }
 
+/// Detects the incidents of one cluster, and sums up how long clients are blocked. Both are kept for 14 days.
 #[derive(Debug)]
 pub struct Monitor {
     cluster: String,
@@ -220,6 +221,9 @@ impl Monitor {
     }
 
     /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the async runtime.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
     pub fn contention(
         &self,
         query: &ContentionQuery,

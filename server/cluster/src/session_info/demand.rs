@@ -13,7 +13,7 @@ const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
 /// The maximum number of locks whose watches are queried at once.
 const MAX_LOCKS: usize = 64;
 
-/// Requests session details for views and actions.
+/// Requests session details. A request is valid for 15 s, and the answers arrive in a later revision.
 #[derive(Debug, Clone, Default)]
 pub struct Demand(Arc<DemandState>);
 

@@ -12,6 +12,7 @@ use zooscope_system::secret::{Secret, read_certificates, read_private_key};
 
 use super::KerberosLogin;
 
+/// Everything that is needed to open a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectOptions {
     pub connect: ConnectString,
@@ -31,6 +32,7 @@ pub struct TlsFiles {
     pub client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
+/// The login of a session. A TLS client certificate is in [`TlsFiles`] instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
     /// Sends user and password in plain text.
@@ -47,7 +49,10 @@ impl ConnectOptions {
 }
 
 impl TlsFiles {
-    /// Reads the files. The error contains the configuration key below `tls` and a message.
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// `ca`, `certificate` or `key`, and a message, if that file is unreadable or invalid, or if others can read the key.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let mut roots = RootCertStore::empty();
         for certificate in read_certificates(&self.ca).map_err(|why| ("ca", why))? {
@@ -77,6 +82,7 @@ pub struct ConnectString {
     chroot: ZnodePath,
 }
 
+/// The client port of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
     /// A name or an address, without brackets.
@@ -88,7 +94,10 @@ pub struct Server {
 impl ConnectString {
     const DEFAULT_PORT: u16 = 2181;
 
-    /// A server may be preceded by `tcp://` or `tcp+tls://`.
+    /// A server may be preceded by `tcp://` or `tcp+tls://`. The default port is 2181.
+    ///
+    /// # Errors
+    /// Advice for the operator if a host, a port or the chroot is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(corrected) = without_repeated_chroots(text) {
             return Err(format!(
@@ -119,6 +128,7 @@ impl ConnectString {
         &self.chroot
     }
 
+    /// At least one, in the order of the text.
     pub fn servers(&self) -> impl ExactSizeIterator<Item = &Server> {
         self.servers.iter()
     }

@@ -112,6 +112,7 @@ pub enum Reaction {
 }
 
 impl Error {
+    /// Whether the session is still usable, and whether another attempt can succeed.
     pub fn reaction(&self) -> Reaction {
         match self {
             Self::NoNode

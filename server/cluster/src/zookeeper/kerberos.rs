@@ -92,8 +92,10 @@ pub(super) struct Exchange {
 }
 
 impl KerberosLogin {
-    /// Checks the settings and the keytab, without contacting a KDC. Without `kdcs`, they come from `krb5.conf`. The error contains
-    /// the configuration key and a message.
+    /// Checks the settings and the keytab, without contacting a KDC. Without `kdcs`, they come from `krb5.conf`.
+    ///
+    /// # Errors
+    /// The name of the wrong setting, and a message.
     pub fn new(
         principal: &str,
         keytab: PathBuf,

@@ -40,7 +40,10 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
     zk::Acl::new_const(zk::Permission::READ, "world", "anyone"),
 ];
 
-/// The session is closed when the last clone is dropped.
+/// A ZooKeeper session. It is closed when the last clone is dropped. Paths are relative to the chroot.
+///
+/// Besides its own errors, each request can fail with those whose [`Error::reaction`] is not to accept them, such as
+/// [`Error::NoAnswer`] or [`Error::ConnectionLost`]. A write may then have been executed.
 #[derive(Debug, Clone)]
 pub struct SessionHandle {
     client: zk::Client,
@@ -141,6 +144,7 @@ pub enum Write {
     },
 }
 
+/// Why a transaction failed. After `Failed`, [`Error::is_refusal`] tells whether it certainly changed nothing.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CommitError {
     /// Nothing was changed.
@@ -180,13 +184,17 @@ impl Write {
 impl SessionHandle {
     /// Opens a session for reading, also on a read-only server. Each server is tried once, within about `session_timeout`.
     ///
-    /// Fails with [`Error::Connect`], [`Error::LoginRequired`] or [`Error::AuthFailed`], and with [`Error::NoAnswer`] if a server
-    /// opens the session and then stops answering.
+    /// # Errors
+    /// [`Error::Connect`], [`Error::LoginRequired`] or [`Error::AuthFailed`], and [`Error::NoAnswer`] if a server opens the session
+    /// and then stops answering.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
         Self::open_for(Purpose::Reading, options, session_timeout).await
     }
 
     /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for a few seconds.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
     pub async fn open_writable(
         options: &ConnectOptions,
         session_timeout: Duration,
@@ -265,6 +273,7 @@ impl SessionHandle {
         })
     }
 
+    /// The `ephemeralOwner` of the znodes that this session would create.
     pub fn id(&self) -> SessionId {
         SessionId(self.client.session_id().0)
     }
@@ -393,6 +402,9 @@ impl SessionHandle {
     }
 
     /// `None` if the znode does not exist. Since 3.8.4 and 3.9.2, it needs READ permission (ZOOKEEPER-2590).
+    ///
+    /// # Errors
+    /// [`Error::NoAuth`] on these versions.
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
         Ok(self
             .request(|| self.client.check_stat(path.as_str()))
@@ -401,6 +413,9 @@ impl SessionHandle {
     }
 
     /// Needs no permission.
+    ///
+    /// # Errors
+    /// Only those of any request.
     pub async fn exists(&self, path: &ZnodePath) -> Result<bool, Error> {
         match self.stat(path).await {
             Ok(stat) => Ok(stat.is_some()),
@@ -409,6 +424,10 @@ impl SessionHandle {
         }
     }
 
+    /// The whole data. It is empty for a znode that was created with `null`.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], or [`Error::NoAuth`] without READ permission.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
         let (data, stat) = self.request(|| self.client.get_data(path.as_str())).await?;
         Ok((data, to_stat(&stat)))
@@ -419,21 +438,36 @@ impl SessionHandle {
         Ok(with_timeout(self.client.get_config()).await?.0)
     }
 
+    /// The names, in no particular order.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], or [`Error::NoAuth`] without READ permission.
     pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
         self.request(|| self.client.list_children(path.as_str()))
             .await
     }
 
+    /// Like [`Self::acl_and_stat`], without the stat.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`] or [`Error::NoAuth`].
     pub async fn acl(&self, path: &ZnodePath) -> Result<Vec<AclEntry>, Error> {
         self.acl_and_stat(path).await.map(|(acl, _)| acl)
     }
 
+    /// The stat has the version of the ACL, which [`Self::set_acl`] needs.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], or [`Error::NoAuth`] with neither READ nor ADMIN permission (ZOOKEEPER-1392).
     pub async fn acl_and_stat(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         let (acls, stat) = self.request(|| self.client.get_acl(path.as_str())).await?;
         Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&stat)))
     }
 
     /// Replaces the ACL if it has this version, and returns the new stat.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::InvalidAcl`], or [`Error::NoAuth`] without ADMIN permission.
     pub async fn set_acl(
         &self,
         path: &ZnodePath,
@@ -450,11 +484,17 @@ impl SessionHandle {
     }
 
     /// Waits until the server has caught up with the leader.
+    ///
+    /// # Errors
+    /// [`Error::ReadOnly`] if the server has no quorum.
     pub async fn sync(&self) -> Result<(), Error> {
         self.request(|| self.client.sync("/")).await
     }
 
     /// Replaces the data if it has this version, and returns the new stat.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], [`Error::BadVersion`], or [`Error::NoAuth`] without WRITE permission.
     pub async fn set_data(
         &self,
         path: &ZnodePath,
@@ -470,6 +510,9 @@ impl SessionHandle {
     }
 
     /// Creates a persistent znode with the ACL of the console's own znodes.
+    ///
+    /// # Errors
+    /// [`Error::NodeExists`]; [`Error::NoNode`] or [`Error::NoAuth`] about the parent.
     pub async fn create(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
         let options = zk::CreateMode::Persistent.with_acls(self.console_acl());
         self.request(|| self.client.create(path.as_str(), data, &options))
@@ -477,12 +520,19 @@ impl SessionHandle {
             .map(drop)
     }
 
+    /// Deletes the znode if its data has this version. -1 matches any version.
+    ///
+    /// # Errors
+    /// [`Error::NoNode`], [`Error::BadVersion`], [`Error::NotEmpty`], or [`Error::NoAuth`] without DELETE permission on the parent.
     pub async fn delete(&self, path: &ZnodePath, version: i32) -> Result<(), Error> {
         self.request(|| self.client.delete(path.as_str(), Some(version)))
             .await
     }
 
     /// Executes all writes or none. Returns the paths of the created znodes.
+    ///
+    /// # Errors
+    /// [`CommitError::Refused`] names the first write that ZooKeeper refused.
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
         self.check_size(writes.iter().map(Write::request_bytes).sum())
             .map_err(CommitError::Failed)?;
