@@ -2,6 +2,7 @@
 
 mod first_look;
 mod freeze;
+mod global_search;
 mod navigation;
 mod outage;
 mod shortcuts;
@@ -62,7 +63,11 @@ fn show_fatal_error(error: &str) {
     if find_element(".page-failed").is_some() {
         return;
     }
-    let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else {
+
+    let Some(body) = document().body() else {
+        return;
+    };
+    let Ok(banner) = document().create_element("p") else {
         return;
     };
 
@@ -76,11 +81,56 @@ fn show_fatal_error(error: &str) {
 
 #[component]
 fn App() -> impl IntoView {
+    provide_state();
+    let router = expect_context::<Router>();
+    let stream = expect_context::<Stream>();
+    let cluster = expect_context::<ClusterState>();
+
+    let shortcuts_open = RwSignal::new(false);
+    let freeze_dialog_state = RwSignal::new(None);
+    shortcuts::listen(router, expect_context(), shortcuts_open, expect_context());
+
+    let known_clusters = fetch_clusters(router, stream);
+    connect_or_redirect(router, stream, known_clusters);
+    update_document_title(router);
+    notify_version_change(stream);
+
+    let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
+    let class = move || frame_class(cluster);
+    let freeze_view = move || {
+        freeze_dialog_state
+            .get()
+            .map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)))
+    };
+
+    view! {
+        <a class="skip" href="#main">"Skip to content"</a>
+        <div class=class>
+            <Sidebar/>
+            <TopBar shortcuts_open freeze_dialog_state/>
+            <TimeBar/>
+            <div class="banners">
+                {when(move || unknown_cluster.read().is_none(), OutageBanner)}
+                <RollbackBanner/>
+                <FirstLookBanner/>
+                <FreezeBanner freeze_dialog_state/>
+            </div>
+            <main class="main" id="main" tabindex="-1">{main_content(unknown_cluster, known_clusters)}</main>
+        </div>
+        {dynamic(freeze_view)}
+        {action_dialogs()}
+        {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
+        <ToastList/>
+        {hatch_pattern()}
+    }
+}
+
+/// Creates the state that the pages share, and provides it as context.
+fn provide_state() {
     let router = Router::start();
     let clock = Clock::start(Memo::new(move |_| router.route()?.moment()));
     let stream = Stream::new(clock);
     let theme = theme();
-    let shortcuts_open = RwSignal::new(false);
     provide_context(router);
     provide_context(stream);
     provide_context(theme);
@@ -99,65 +149,20 @@ fn App() -> impl IntoView {
     provide_context(reviews);
     provide_context(Permissions::new(user, router));
 
-    let freeze_dialog_state = RwSignal::new(None);
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
     provide_context(cluster);
-    shortcuts::listen(router, history, shortcuts_open, theme);
 
-    let known_clusters = fetch_clusters(router, stream);
-    connect_or_redirect(router, stream, known_clusters);
-    update_document_title(router);
-    notify_version_change(stream);
     Effect::new(move || {
         if stream.connection.get() == ConnectionState::Open && !cluster_name.read().is_empty() {
             bulk_jobs.resume(cluster_name.get());
         }
     });
+}
 
-    // Redraw the whole page when the cluster changes.
-    let page = Memo::new(move |_| {
-        let route = router.route();
-        route.map(|route| (route.cluster, route.page.list_page()))
-    });
-
-    let unknown_cluster = Memo::new(move |_| {
-        let cluster_name = cluster_name.get();
-        let known = stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| server.clusters.clone());
-        let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
-
-        (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
-            format!(
-                "There is no cluster “{cluster_name}”. Available clusters: {}.",
-                known.join(", ")
-            )
-        })
-    });
-
-    let content = move || match (unknown_cluster.get(), page.get()) {
-        (Some(message), _) => error_state("Cluster not found", message),
-        (None, Some((_, page))) => page_view(&page),
-        (None, None) => match known_clusters.error() {
-            Some(error) => error_state("Could not load the clusters", error.message()),
-            None if is_at("/") => skeleton(8),
-            None => empty_state(
-                Icon::SEARCH,
-                "Page not found",
-                "There is no page at this address.",
-            ),
-        },
-    };
-
-    let class = move || frame_class(cluster);
-    let freeze_view = move || {
-        freeze_dialog_state
-            .get()
-            .map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)))
-    };
+fn action_dialogs() -> impl IntoView {
+    let reviews = expect_context::<Reviews>();
+    let bulk_jobs = expect_context::<BulkJobs>();
 
     let review_view = move || {
         reviews
@@ -173,27 +178,58 @@ fn App() -> impl IntoView {
             .map(|dialog| untrack(|| bulk_dialog(dialog)))
     };
 
-    view! {
-        <a class="skip" href="#main">"Skip to content"</a>
-        <div class=class>
-            <Sidebar/>
-            <TopBar shortcuts_open freeze_dialog_state/>
-            <TimeBar/>
-            <div class="banners">
-                {when(move || unknown_cluster.read().is_none(), OutageBanner)}
-                <RollbackBanner/>
-                <FirstLookBanner/>
-                <FreezeBanner freeze_dialog_state/>
-            </div>
-            <main class="main" id="main" tabindex="-1">{dynamic(content)}</main>
-        </div>
-        {dynamic(freeze_view)}
-        {dynamic(review_view)}
-        {dynamic(bulk_view)}
-        {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
-        <ToastList/>
-        {hatch_pattern()}
-    }
+    view! { {dynamic(review_view)} {dynamic(bulk_view)} }
+}
+
+/// `None` unless the server is known not to have the cluster in the URL.
+fn unknown_cluster_message(
+    router: Router,
+    stream: Stream,
+    known_clusters: Fetch<Vec<String>>,
+) -> Memo<Option<String>> {
+    Memo::new(move |_| {
+        let cluster_name = router.cluster();
+        let known = stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| server.clusters.clone());
+        let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
+
+        (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
+            format!(
+                "There is no cluster “{cluster_name}”. Available clusters: {}.",
+                known.join(", ")
+            )
+        })
+    })
+}
+
+fn main_content(
+    unknown_cluster: Memo<Option<String>>,
+    known_clusters: Fetch<Vec<String>>,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+
+    // Redraw the whole page when the cluster changes.
+    let page = Memo::new(move |_| {
+        let route = router.route();
+        route.map(|route| (route.cluster, route.page.list_page()))
+    });
+
+    dynamic(move || match (unknown_cluster.get(), page.get()) {
+        (Some(message), _) => error_state("Cluster not found", message),
+        (None, Some((_, page))) => page_view(&page),
+        (None, None) => match known_clusters.error() {
+            Some(error) => error_state("Could not load the clusters", error.message()),
+            None if is_at("/") => skeleton(8),
+            None => empty_state(
+                Icon::SEARCH,
+                "Page not found",
+                "There is no page at this address.",
+            ),
+        },
+    })
 }
 
 /// A detail page uses the component of its list.

@@ -11,19 +11,61 @@ use crate::router::{Page, Router};
 use crate::state::{ClusterState, CurrentUser, Stream, use_view};
 use crate::text;
 
-/// Text, level and tooltip.
-type Badge = Option<(String, Level, Option<String>)>;
+/// The number beside a link.
+#[derive(Clone, PartialEq)]
+struct Badge {
+    label: String,
+    level: Level,
+    hint: Option<String>,
+}
+
+impl Badge {
+    fn count(count: u32) -> Self {
+        Self {
+            label: format_number(u64::from(count)),
+            level: Level::Ok,
+            hint: None,
+        }
+    }
+
+    fn deadlocks(count: usize) -> Option<Self> {
+        (count > 0).then(|| Self {
+            label: format!("{count}!"),
+            level: Level::Critical,
+            hint: Some(text::many(count as u64, "deadlock", "deadlocks")),
+        })
+    }
+
+    fn requests(count: usize) -> Option<Self> {
+        let requests = text::many(count as u64, "request waits", "requests wait");
+
+        (count > 0).then(|| Self {
+            label: count.to_string(),
+            level: Level::Info,
+            hint: Some(format!("{requests} for you")),
+        })
+    }
+
+    fn view(self) -> impl IntoView {
+        let class = format!("rail-count {}", level_class(self.level));
+        let title = self.hint.clone();
+        let hint = self
+            .hint
+            .map(|hint| view! { <span class="hidden-label">{hint}</span> });
+
+        view! { <span class=class title=title>{self.label} {hint}</span> }
+    }
+}
 
 /// On narrow screens a bar with four pages and a "More" button.
 #[component]
 pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
-    let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
     let user = expect_context::<CurrentUser>();
     let view = use_view(|| View::Overview);
 
-    let count = move |read: fn(&Overview) -> Badge| {
+    let count = move |read: fn(&Overview) -> Option<Badge>| {
         Memo::new(move |_| {
             if view.is_ready() && cluster.has_evidence.get() {
                 view.read(read).flatten()
@@ -33,30 +75,12 @@ pub(crate) fn Sidebar() -> impl IntoView {
         })
     };
 
-    let locks = count(|overview| Some((format_number(u64::from(overview.locks)), Level::Ok, None)));
-    let queues =
-        count(|overview| Some((format_number(u64::from(overview.queues)), Level::Ok, None)));
-    let deadlocks = count(|overview| match overview.deadlocks.len() {
-        0 => None,
-        count => {
-            let hint = text::many(count as u64, "deadlock", "deadlocks");
-            Some((format!("{count}!"), Level::Critical, Some(hint)))
-        }
-    });
-
-    let requests = Memo::new(move |_| match user.pending_count() {
-        0 => None,
-        count => {
-            let requests = text::many(count as u64, "request waits", "requests wait");
-            Some((
-                count.to_string(),
-                Level::Info,
-                Some(format!("{requests} for you")),
-            ))
-        }
-    });
-
+    let locks = count(|overview| Some(Badge::count(overview.locks)));
+    let queues = count(|overview| Some(Badge::count(overview.queues)));
+    let deadlocks = count(|overview| Badge::deadlocks(overview.deadlocks.len()));
+    let requests = Memo::new(move |_| Badge::requests(user.pending_count()));
     let none = count(|_| None);
+
     let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));
     let more = RwSignal::new(false);
     Effect::new(move || {
@@ -64,61 +88,8 @@ pub(crate) fn Sidebar() -> impl IntoView {
         more.set(false);
     });
 
-    let item = move |page: Page, symbol: Icon, count: Memo<Badge>| {
-        let name = page.name();
-        let badge = move || {
-            count.get().map(|(label, level, hint)| {
-                let title = hint.clone();
-                view! {
-                    <span class=format!("rail-count {}", level_class(level)) title=title>
-                        {label} {hint.map(|hint| view! { <span class="hidden-label">{hint}</span> })}
-                    </span>
-                }
-            })
-        };
-
-        let own_page = page.clone();
-        view! {
-            <a
-                class="rail-item"
-                href=router.live_href(page)
-                aria-current=move || (current.get().as_ref() == Some(&own_page)).then_some("page")
-                title=name
-            >
-                {icon(symbol)} <span class="rail-label">{name}</span> {dynamic(badge)}
-            </a>
-        }
-    };
-
+    let item = move |page, symbol, badge| page_link(page, symbol, badge, current);
     let group = |name: &'static str| view! { <p class="rail-group">{name}</p> };
-    let znodes = move || {
-        let is_live = matches!(cluster.status.get(), ConnectionStatus::Live(_));
-        let count = cluster.info.read().as_ref()?.znodes;
-        is_live.then(|| text::many(count, "znode", "znodes"))
-    };
-
-    let server = move || {
-        cluster
-            .info
-            .read()
-            .as_ref()
-            .and_then(|info| info.server_version.clone())
-    };
-
-    let version = move || {
-        stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| format!("Zooscope {}", server.version))
-    };
-
-    let is_under_more = move || {
-        let main_pages = [Page::Overview, Page::Locks, Page::Queues, Page::Waits];
-        current
-            .get()
-            .is_some_and(|page| !main_pages.contains(&page))
-    };
 
     view! {
         <aside class="rail" aria-label="Zooscope">
@@ -144,24 +115,95 @@ pub(crate) fn Sidebar() -> impl IntoView {
                     {item(Page::Approvals, Icon::APPROVE, requests)}
                     {item(Page::Recipes, Icon::RECIPES, none)}
                 </div>
-                <button
-                    type="button"
-                    class="rail-item rail-button"
-                    class:current=is_under_more
-                    aria-expanded=move || more.get().to_string()
-                    aria-controls="rail-more"
-                    data-testid="more-button"
-                    on:click=move |_| more.update(|more| *more = !*more)
-                >
-                    {icon(Icon::MORE)} <span class="rail-label">"More"</span>
-                    {dynamic(move || requests.get().map(|(label, ..)| view! { <span class="rail-count watch" aria-hidden="true">{label}</span> }))}
-                </button>
+                {more_button(more, current, requests)}
             </nav>
-            <div class="rail-foot num">
-                <div>{dynamic(znodes)}</div>
-                <div>{dynamic(move || server().map(|version| format!("ZooKeeper {version}")))}</div>
-                <div>{dynamic(version)}</div>
-            </div>
+            {footer()}
         </aside>
+    }
+}
+
+fn page_link(
+    page: Page,
+    symbol: Icon,
+    badge: Memo<Option<Badge>>,
+    current: Memo<Option<Page>>,
+) -> impl IntoView {
+    let name = page.name();
+    let href = expect_context::<Router>().live_href(page.clone());
+    let aria_current = move || (current.read().as_ref() == Some(&page)).then_some("page");
+
+    view! {
+        <a class="rail-item" href=href aria-current=aria_current title=name>
+            {icon(symbol)}
+            <span class="rail-label">{name}</span>
+            {dynamic(move || badge.get().map(Badge::view))}
+        </a>
+    }
+}
+
+fn more_button(
+    is_open: RwSignal<bool>,
+    current: Memo<Option<Page>>,
+    requests: Memo<Option<Badge>>,
+) -> impl IntoView {
+    let is_under_more = move || {
+        let main_pages = [Page::Overview, Page::Locks, Page::Queues, Page::Waits];
+        current
+            .get()
+            .is_some_and(|page| !main_pages.contains(&page))
+    };
+
+    let requests = move || {
+        let label = requests.get()?.label;
+        Some(view! { <span class="rail-count watch" aria-hidden="true">{label}</span> })
+    };
+
+    view! {
+        <button
+            type="button"
+            class="rail-item rail-button"
+            class:current=is_under_more
+            aria-expanded=move || is_open.get().to_string()
+            aria-controls="rail-more"
+            data-testid="more-button"
+            on:click=move |_| is_open.update(|is_open| *is_open = !*is_open)
+        >
+            {icon(Icon::MORE)} <span class="rail-label">"More"</span> {dynamic(requests)}
+        </button>
+    }
+}
+
+fn footer() -> impl IntoView {
+    let stream = expect_context::<Stream>();
+    let cluster = expect_context::<ClusterState>();
+
+    let znodes = move || {
+        let is_live = matches!(cluster.status.get(), ConnectionStatus::Live(_));
+        let count = cluster.info.read().as_ref()?.znodes;
+        is_live.then(|| text::many(count, "znode", "znodes"))
+    };
+
+    let server = move || {
+        cluster
+            .info
+            .read()
+            .as_ref()
+            .and_then(|info| info.server_version.clone())
+    };
+
+    let version = move || {
+        stream
+            .server
+            .read()
+            .as_ref()
+            .map(|server| format!("Zooscope {}", server.version))
+    };
+
+    view! {
+        <div class="rail-foot num">
+            <div>{dynamic(znodes)}</div>
+            <div>{dynamic(move || server().map(|version| format!("ZooKeeper {version}")))}</div>
+            <div>{dynamic(version)}</div>
+        </div>
     }
 }

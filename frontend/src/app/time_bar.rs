@@ -20,17 +20,30 @@ use crate::timeline::{Shape, frame, gap_sides, total_shape};
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
 const AXIS_LABELS: i64 = 9;
 
+#[derive(Clone, Copy, PartialEq)]
+enum Bar {
+    Hidden,
+    /// The URL has a moment, but the page has no past.
+    Note,
+    Scrubber,
+}
+
 #[component]
 pub(crate) fn TimeBar() -> impl IntoView {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
 
     // Keep the scrubber while it moves.
-    let state = Memo::new(move |_| (router.is_rewound(), clock.moment.with(Option::is_some)));
-    dynamic(move || match state.get() {
-        (false, _) => ().into_any(),
-        (true, false) => untrack(live_page_note),
-        (true, true) => untrack(time_bar),
+    let bar = Memo::new(move |_| match clock.moment.get() {
+        _ if !router.is_rewound() => Bar::Hidden,
+        None => Bar::Note,
+        Some(_) => Bar::Scrubber,
+    });
+
+    dynamic(move || match bar.get() {
+        Bar::Hidden => ().into_any(),
+        Bar::Note => untrack(live_page_note),
+        Bar::Scrubber => untrack(time_bar),
     })
 }
 

@@ -1,0 +1,300 @@
+//! The search field of the top bar. It finds locks, queues and sessions through the stream, and znodes over HTTP.
+
+use leptos::html::Input;
+use leptos::prelude::*;
+use zooscope_protocol::view::{LockList, QueueList, SessionList};
+use zooscope_protocol::{Session, View, ZnodePath};
+
+use crate::browser::set_focus;
+use crate::components::{Icon, dynamic, icon, path_text, when};
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, ZnodeSearch, use_view};
+use crate::text;
+
+const MAX_RESULTS_PER_KIND: u32 = 6;
+
+#[derive(Clone, PartialEq)]
+struct SearchResult {
+    page: Page,
+    label: String,
+}
+
+impl SearchResult {
+    fn of_path(page: fn(String) -> Page, path: &ZnodePath) -> Self {
+        Self {
+            page: page(path.to_string()),
+            label: path.to_string(),
+        }
+    }
+
+    fn of_session(session: &Session) -> Self {
+        let id = session.session.to_string();
+        let parts = [
+            Some(id.as_str()),
+            session.identity.as_deref(),
+            session.client_info.client.as_deref(),
+        ];
+        let label = parts.into_iter().flatten().collect::<Vec<_>>().join(" · ");
+
+        Self {
+            page: Page::Session(id),
+            label,
+        }
+    }
+
+    /// `text` is in lower case.
+    fn contains(&self, text: &str) -> bool {
+        self.label.to_lowercase().contains(text)
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Finder {
+    router: Router,
+    input: NodeRef<Input>,
+    query: RwSignal<String>,
+    has_focus: RwSignal<bool>,
+    znodes: ZnodeSearch,
+    results: Memo<Vec<SearchResult>>,
+    selected: RwSignal<usize>,
+}
+
+impl Finder {
+    fn new() -> Self {
+        let router = expect_context::<Router>();
+        let query = RwSignal::new(String::new());
+
+        let znodes = ZnodeSearch::follow(
+            move || (router.cluster(), query.read().trim().to_owned()),
+            MAX_RESULTS_PER_KIND as usize,
+        );
+
+        Self {
+            router,
+            input: NodeRef::new(),
+            query,
+            has_focus: RwSignal::new(false),
+            znodes,
+            results: follow_results(query, znodes),
+            selected: RwSignal::new(0),
+        }
+    }
+
+    fn close(self) {
+        self.has_focus.set(false);
+        self.query.set(String::new());
+
+        if let Some(input) = self.input.get_untracked() {
+            let _ = input.blur();
+        }
+    }
+
+    fn open_result(self, index: usize) {
+        let result = self.results.read_untracked().get(index).cloned();
+        let Some((result, route)) = result.zip(self.router.route_untracked()) else {
+            return;
+        };
+
+        let query = match result.page {
+            Page::Search => self.query.get_untracked(),
+            _ => String::new(),
+        };
+
+        self.close();
+        self.router
+            .navigate(route.link(result.page).with("q", query.trim()));
+    }
+
+    fn handle_key(self, event: &web_sys::KeyboardEvent) {
+        let selected = self.selected.get_untracked();
+        let last = self.results.with_untracked(Vec::len).saturating_sub(1);
+
+        match event.key().as_str() {
+            "ArrowDown" => self.selected.set((selected + 1).min(last)),
+            "ArrowUp" => self.selected.set(selected.saturating_sub(1)),
+            "Enter" => self.open_result(selected),
+            "Escape" => self.close(),
+            _ => return,
+        }
+
+        if let Some(row) = document().get_element_by_id(&row_id(self.selected.get_untracked())) {
+            row.scroll_into_view_with_bool(false);
+        }
+
+        event.prevent_default();
+        event.stop_propagation();
+    }
+}
+
+#[component]
+pub(crate) fn GlobalSearch() -> impl IntoView {
+    let finder = Finder::new();
+    let Finder {
+        input,
+        query,
+        has_focus,
+        selected,
+        ..
+    } = finder;
+
+    let is_open = Memo::new(move |_| has_focus.get() && !query.read().trim().is_empty());
+    focus_on_ctrl_k(input);
+
+    view! {
+        <div class="finder">
+            <label class="field">
+                {icon(Icon::SEARCH)} <span class="hidden-label">"Search"</span>
+                <input
+                    node_ref=input
+                    type="search"
+                    role="combobox"
+                    aria-expanded=move || is_open.get().to_string()
+                    aria-controls="found"
+                    aria-activedescendant=move || is_open.get().then(|| row_id(selected.get()))
+                    placeholder="Search locks, queues, sessions and znodes…"
+                    autocomplete="off"
+                    spellcheck="false"
+                    data-testid="finder"
+                    prop:value=move || query.get()
+                    on:input=move |event| {
+                        query.set(event_target_value(&event));
+                        selected.set(0);
+                    }
+                    on:focus=move |_| has_focus.set(true)
+                    on:blur=move |_| has_focus.set(false)
+                    on:keydown=move |event| finder.handle_key(&event)
+                /> <kbd>"Ctrl K"</kbd>
+            </label>
+            {when(move || is_open.get(), move || result_list(finder))}
+        </div>
+    }
+}
+
+fn follow_results(query: RwSignal<String>, znodes: ZnodeSearch) -> Memo<Vec<SearchResult>> {
+    let search = move |view: fn(String) -> View| {
+        use_view(move || {
+            let query = query.read().trim().to_owned();
+            (!query.is_empty()).then(|| view(query))
+        })
+    };
+
+    let locks = search(|query| View::Locks {
+        query,
+        sort: Default::default(),
+        limit: MAX_RESULTS_PER_KIND,
+    });
+
+    let queues = search(|query| View::Queues {
+        query,
+        sort: Default::default(),
+        limit: MAX_RESULTS_PER_KIND,
+    });
+
+    let sessions = search(|query| View::Sessions {
+        query,
+        limit: MAX_RESULTS_PER_KIND,
+    });
+
+    Memo::new(move |_| {
+        let text = query.read().trim().to_lowercase();
+        let mut results = Vec::new();
+        if text.is_empty() {
+            return results;
+        }
+
+        locks.read(|list: &LockList| {
+            let paths = list.rows.iter().map(|lock| &lock.path);
+            results.extend(paths.map(|path| SearchResult::of_path(Page::Lock, path)));
+        });
+        queues.read(|list: &QueueList| {
+            let paths = list.rows.iter().map(|queue| &queue.path);
+            results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
+        });
+        results.retain(|result| !text.starts_with('/') || result.contains(&text));
+
+        // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
+        sessions.read(|list: &SessionList| {
+            let found = list.rows.iter().map(SearchResult::of_session);
+            results.extend(found.filter(|result| result.contains(&text)));
+        });
+
+        let found = znodes.found.read();
+        let in_tree = |path| Page::Tree(Some(path));
+        results.extend(
+            found
+                .items
+                .iter()
+                .map(|item| SearchResult::of_path(in_tree, &item.path)),
+        );
+
+        if !found.items.is_empty() {
+            results.push(SearchResult {
+                page: Page::Search,
+                label: "All results".to_owned(),
+            });
+        }
+
+        results
+    })
+}
+
+fn result_list(finder: Finder) -> impl IntoView {
+    let cluster = expect_context::<ClusterState>();
+
+    let rows = move || {
+        let results = finder.results.get().into_iter().enumerate();
+        results
+            .map(|(index, result)| result_row(finder, index, &result))
+            .collect_view()
+    };
+
+    let empty_text = move || match finder.znodes.error.get() {
+        Some(error) => error,
+        None if finder.znodes.is_running() => "Searching…".to_owned(),
+        None if cluster.has_evidence.get() => "No results".to_owned(),
+        None => text::NO_EVIDENCE_NOTE.to_owned(),
+    };
+
+    let empty_row = move || {
+        let is_empty = finder.results.with(Vec::is_empty);
+        is_empty.then(|| view! { <li class="quiet">{empty_text()}</li> })
+    };
+
+    view! {
+        <ul class="found" id="found" role="listbox" aria-label="Search">
+            {dynamic(rows)} {dynamic(empty_row)}
+        </ul>
+    }
+}
+
+fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoView + use<> {
+    // The field closes the list when it loses the focus, before a click would arrive.
+    let press = move |event: web_sys::MouseEvent| {
+        event.prevent_default();
+        finder.open_result(index);
+    };
+
+    view! {
+        <li
+            role="option"
+            id=row_id(index)
+            aria-selected=move || (finder.selected.get() == index).to_string()
+            on:mousedown=press
+        >
+            {path_text(&result.label)} <span class="quiet">{result.page.name()}</span>
+        </li>
+    }
+}
+
+fn row_id(index: usize) -> String {
+    format!("found-{index}")
+}
+
+fn focus_on_ctrl_k(input: NodeRef<Input>) {
+    let _ = window_event_listener(leptos::ev::keydown, move |event| {
+        if event.key() == "k" && (event.ctrl_key() || event.meta_key()) && !event.alt_key() {
+            event.prevent_default();
+            set_focus(input.get_untracked());
+        }
+    });
+}
