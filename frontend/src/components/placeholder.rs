@@ -9,6 +9,55 @@ use crate::router::{Page, Router};
 use crate::state::{ClusterState, ViewHandle};
 use crate::text;
 
+/// What a list shows. Keep it in a memo, so that the list is not redrawn for each row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ListState {
+    Loading,
+    Empty,
+    /// Empty because of the filter.
+    NoMatch,
+    Rows,
+}
+
+impl ListState {
+    /// Reactive.
+    pub(crate) fn of(view: ViewHandle, row_count: usize) -> Self {
+        match row_count {
+            _ if !view.is_ready() => Self::Loading,
+            0 => Self::Empty,
+            _ => Self::Rows,
+        }
+    }
+
+    pub(crate) fn filtered_if(self, has_filter: bool) -> Self {
+        match self {
+            Self::Empty if has_filter => Self::NoMatch,
+            state => state,
+        }
+    }
+}
+
+/// What the page of one lock, queue, session or znode shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DetailState {
+    Loading,
+    Missing,
+    Found,
+}
+
+impl DetailState {
+    pub(crate) fn follow<T: Send + Sync + 'static>(
+        view: ViewHandle,
+        object: Memo<Option<T>>,
+    ) -> Memo<Self> {
+        Memo::new(move |_| match *object.read() {
+            _ if !view.is_ready() => Self::Loading,
+            None => Self::Missing,
+            Some(_) => Self::Found,
+        })
+    }
+}
+
 pub(crate) fn empty_state(
     icon: Icon,
     title: impl Into<String>,
@@ -55,13 +104,16 @@ pub(crate) fn blind_spots() -> AnyView {
 
 fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    dynamic(
-        move || match (cluster.has_evidence.get(), cluster.unavailable.get()) {
-            (true, _) => view! { {claim()} {blind_spots()} }.into_any(),
-            (false, true) => loading_state_of(|| None, 6),
-            (false, false) => empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY),
-        },
-    )
+
+    dynamic(move || {
+        if cluster.has_evidence.get() {
+            view! { {claim()} {blind_spots()} }.into_any()
+        } else if cluster.unavailable.get() {
+            loading_state_of(|| None, 6)
+        } else {
+            empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY)
+        }
+    })
     .into_any()
 }
 

@@ -17,7 +17,7 @@ use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
 use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, Toasts, utc_offset_minutes};
 use crate::timeline::{
-    CHART_WIDTH, LEVEL_CLASSES, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
+    CHART_WIDTH, LEVEL_CLASSES, Shape, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
     level_bounds,
 };
 use crate::{api, text};
@@ -321,12 +321,15 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
             .as_ref()
             .is_none_or(|lock| lock.waiter_count == 0)
     });
+
     // A lock without contenders may not exist any more.
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
+    let waiter_count = |lock: &Lock| format_number(u64::from(lock.waiter_count));
+
     let cells = view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
         <td class="right" data-label="Held for">{time_held(lock)}</td>
-        <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.waiter_count)))}</td>
+        <td class="right num" class:idle=is_idle data-label="Waiting">{text(waiter_count)}</td>
         <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     };
 
@@ -354,29 +357,13 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
 
     let shapes = move || {
         let column_ms = history.with_map(|map| map.column_ms).unwrap_or(1);
-        recorded.with(|row| {
-            row.as_ref()
-                .map(|row| heat_shapes(&row.columns, column_ms))
-                .unwrap_or_default()
-        })
+        let shapes = |row: &ContentionRow| heat_shapes(&row.columns, column_ms);
+        recorded.read().as_ref().map(shapes).unwrap_or_default()
     };
 
-    let marks = move || {
-        let axis = history.axis();
-        let cell = column.get().and_then(|column| history.column(column));
-        let cell = cell.map(|cell| {
-            (
-                "cell",
-                frame((axis.position(cell.from), axis.position(cell.to))),
-            )
-        });
-
-        let moment = history.moment().map(|moment| axis.position(moment));
-        let moment = moment.map(|position| ("cursor", frame((position, position))));
-        cell.into_iter().chain(moment).collect::<Vec<_>>()
-    };
-
+    let marks = move || row_marks(history, column.get());
     let gaps = move || gap_sides(history.axis(), &history.gaps());
+
     let select_at_pointer = move |event: &web_sys::MouseEvent| {
         let count = untrack(|| map.column_count());
         if let Some(position) = pointer_position(element, event).filter(|_| count > 0) {
@@ -441,6 +428,20 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
         </div>
     }
     .into_any()
+}
+
+/// Frames the selected column and the moment that the page shows. Reactive.
+fn row_marks(history: History, column: Option<usize>) -> Vec<Shape> {
+    let axis = history.axis();
+
+    let cell = column.and_then(|column| history.column(column));
+    let cell = cell.map(|cell| (axis.position(cell.from), axis.position(cell.to)));
+    let cell = cell.map(|sides| ("cell", frame(sides)));
+
+    let moment = history.moment().map(|moment| axis.position(moment));
+    let moment = moment.map(|position| ("cursor", frame((position, position))));
+
+    cell.into_iter().chain(moment).collect()
 }
 
 /// The same column of the next or previous row.

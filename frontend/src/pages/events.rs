@@ -7,8 +7,8 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, absence_note, absence_state, dynamic, icon, keyed_rows,
-    loading_state, path_text, section, segmented_control, time_of_day, when,
+    FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic, icon,
+    keyed_rows, loading_state, path_text, section, segmented_control, time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
@@ -65,37 +65,7 @@ pub(crate) fn Events() -> impl IntoView {
             .unwrap_or_default()
     });
 
-    let paused = Memo::new(move |_| paused_list.with(Option::is_some));
-    // Count only events that match the filter.
-    let new_count = move || {
-        let newest_seen = paused_list
-            .read()
-            .as_ref()
-            .map(|paused_list| paused_list.newest)?;
-        let is_new = |event: &&Event| event.seq > newest_seen && filter.read().accepts(event);
-        let current = current.get()?;
-
-        Some(
-            match current.events.iter().rev().filter(is_new).count() as u64 {
-                // More events than the page keeps.
-                count if count >= u64::from(MAX_EVENTS) => {
-                    current.newest.saturating_sub(newest_seen)
-                }
-                count => count,
-            },
-        )
-    };
-
     let handle = ListHandle::new();
-    let toggle_pause = move |_| {
-        if paused.get_untracked() {
-            paused_list.set(None);
-            handle.to_top();
-        } else {
-            paused_list.set(current.get_untracked());
-        }
-    };
-
     let matching_events = Memo::new(move |_| {
         let filter = filter.read();
         let shown = shown.read();
@@ -113,25 +83,23 @@ pub(crate) fn Events() -> impl IntoView {
     let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
 
     let state = Memo::new(move |_| {
-        (
-            view.is_ready(),
-            matching_events.with(Vec::is_empty),
-            shown.with(|shown| shown.events.is_empty()),
-        )
+        let has_events = !shown.read().events.is_empty();
+        ListState::of(view, matching_events.with(Vec::len)).filtered_if(has_events)
     });
 
     let list = move || match state.get() {
-        (true, true, true) => absence_state(
+        ListState::Loading => loading_state(view, 12),
+        ListState::Empty => absence_state(
             Icon::EVENTS,
             "No events yet",
             "Changes to znodes appear here within a second.",
         ),
-        (true, true, false) => absence_state(
+        ListState::NoMatch => absence_state(
             Icon::SEARCH,
             "No results",
             "No recent event matches this filter.",
         ),
-        (true, false, _) => grid(
+        ListState::Rows => grid(
             handle,
             "t-events",
             "Events",
@@ -139,9 +107,94 @@ pub(crate) fn Events() -> impl IntoView {
             matching_events,
             row,
         ),
-        (false, ..) => loading_state(view, 12),
     };
 
+    let invalid_terms = move || {
+        let filter = filter.read();
+        let note = (!filter.invalid_terms.is_empty())
+            .then(|| text::unknown_terms(&filter.invalid_terms))?;
+        Some(view! { <p class="footnote warn" role="status">{note}</p> })
+    };
+
+    let dropped = move || {
+        let dropped = shown.read().dropped;
+        (dropped > 0).then(
+            || view! { <p class="footnote">{format_number(dropped)} " older events are no longer kept."</p> },
+        )
+    };
+
+    let new_events = move || {
+        let count = count_new(
+            paused_list.read().as_ref()?,
+            current.read().as_ref()?,
+            &filter.read(),
+        );
+        (count > 0).then(|| text::many(count, "new event", "new events"))
+    };
+
+    view! {
+        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
+            <header class="page-head">
+                <h1>"Events"</h1>
+                {pause_button(paused_list, current, handle)}
+                <span class="num strong" data-testid="new-events" role="status">{dynamic(new_events)}</span>
+                <span class="spacer"></span>
+                {kind_control(router)}
+                <FilterField hint="path:/jobs/** type:deleted" label="Filter events"/>
+            </header>
+            {dynamic(invalid_terms)}
+            {dynamic(list)}
+            {dynamic(dropped)}
+        </section>
+    }
+}
+
+/// The events that match the filter and arrived after the list was paused.
+fn count_new(paused: &Journal, current: &Journal, filter: &EventFilter) -> u64 {
+    let is_new = |event: &&Event| event.seq > paused.newest && filter.accepts(event);
+
+    match current.events.iter().filter(is_new).count() as u64 {
+        // More events than the page keeps.
+        count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(paused.newest),
+        count => count,
+    }
+}
+
+fn pause_button(
+    paused_list: RwSignal<Option<Arc<Journal>>>,
+    current: Memo<Option<Arc<Journal>>>,
+    handle: ListHandle,
+) -> impl IntoView {
+    let paused = Memo::new(move |_| paused_list.with(Option::is_some));
+
+    let toggle = move |_| {
+        if paused.get_untracked() {
+            paused_list.set(None);
+            handle.to_top();
+        } else {
+            paused_list.set(current.get_untracked());
+        }
+    };
+
+    view! {
+        <button
+            type="button"
+            class="button"
+            class:pressed=paused
+            data-testid="pause-button"
+            data-key="Space"
+            title="Press Space to pause or resume"
+            aria-pressed=move || paused.get().to_string()
+            on:click=toggle
+        >
+            {dynamic(move || if paused.get() { icon(Icon::PLAY) } else { icon(Icon::PAUSE) })}
+            {dynamic(move || if paused.get() { "Resume" } else { "Pause" })}
+        </button>
+    }
+}
+
+/// Sets the `type:` term of the filter.
+fn kind_control(router: Router) -> impl IntoView {
     let kind_term = move || {
         let query = router.query("q");
         FILTERABLE_KINDS.into_iter().find(|kind| {
@@ -165,48 +218,7 @@ pub(crate) fn Events() -> impl IntoView {
         .chain(FILTERABLE_KINDS.map(|kind| (Some(kind), event_kind_name(kind))))
         .collect();
 
-    let invalid_terms = move || {
-        filter.with(|filter| {
-            (!filter.invalid_terms.is_empty()).then(|| view! { <p class="footnote warn" role="status">{text::unknown_terms(&filter.invalid_terms)}</p> })
-        })
-    };
-
-    let dropped = move || {
-        let dropped = shown.read().dropped;
-        (dropped > 0).then(
-            || view! { <p class="footnote">{format_number(dropped)} " older events are no longer kept."</p> },
-        )
-    };
-
-    view! {
-        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
-            <header class="page-head">
-                <h1>"Events"</h1>
-                <button
-                    type="button"
-                    class="button"
-                    class:pressed=paused
-                    data-testid="pause-button"
-                    data-key="Space"
-                    title="Press Space to pause or resume"
-                    aria-pressed=move || paused.get().to_string()
-                    on:click=toggle_pause
-                >
-                    {dynamic(move || if paused.get() { icon(Icon::PLAY) } else { icon(Icon::PAUSE) })}
-                    {dynamic(move || if paused.get() { "Resume" } else { "Pause" })}
-                </button>
-                <span class="num strong" data-testid="new-events" role="status">
-                    {dynamic(move || new_count().filter(|new_count| *new_count > 0).map(|new_count| text::many(new_count, "new event", "new events")))}
-                </span>
-                <span class="spacer"></span>
-                {segmented_control("Kind", options, kind_term, choose)}
-                <FilterField hint="path:/jobs/** type:deleted" label="Filter events"/>
-            </header>
-            {dynamic(invalid_terms)}
-            {dynamic(list)}
-            {dynamic(dropped)}
-        </section>
-    }
+    segmented_control("Kind", options, kind_term, choose)
 }
 
 /// The page that an event opens.

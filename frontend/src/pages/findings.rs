@@ -6,8 +6,8 @@ use zooscope_protocol::view::FindingList;
 use zooscope_protocol::{Finding, FindingScope, View};
 
 use crate::components::{
-    Icon, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark, level_of,
-    level_word, loading_state, path_text, prose,
+    Icon, ListState, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark,
+    level_of, level_word, loading_state, path_text, prose,
 };
 use crate::format::{Level, format_number};
 use crate::pages::deadlocks::session_link;
@@ -34,15 +34,15 @@ pub(crate) fn Findings() -> impl IntoView {
         Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
 
     let state = Memo::new(move |_| {
-        (
-            view.is_ready(),
-            rows.with(Vec::is_empty),
-            code.with(Option::is_some),
-        )
+        ListState::of(view, rows.with(Vec::len)).filtered_if(code.with(Option::is_some))
     });
 
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let total = move || counts.read().as_ref().map(|(_, counts)| sum(counts));
+    let total = move || {
+        let total = sum(&counts.read().as_ref()?.1);
+        let is_known = state.get() != ListState::Loading && has_evidence.get();
+        is_known.then(|| format_number(u64::from(total)))
+    };
 
     // Findings may be identical. Number them.
     let numbered_rows = move || {
@@ -57,13 +57,14 @@ pub(crate) fn Findings() -> impl IntoView {
         rows.get().into_iter().map(key).collect::<Vec<_>>()
     };
 
+    let show_more = move |_| limit.update(|limit| *limit = (*limit * 3).min(MAX_ROWS));
     let more = move || {
         let shown = rows.with(Vec::len);
         let total = counts.read().as_ref().map_or(0, |(total, _)| *total);
         (total as usize > shown && limit.get() < MAX_ROWS).then(|| {
             view! {
                 <p class="footnote">
-                    <button type="button" class="link" on:click=move |_| limit.update(|limit| *limit = (*limit * 3).min(MAX_ROWS))>
+                    <button type="button" class="link" on:click=show_more>
                         "Show more " {text::and_more(total.saturating_sub(shown as u32))}
                     </button>
                 </p>
@@ -72,12 +73,10 @@ pub(crate) fn Findings() -> impl IntoView {
     };
 
     let body = move || match state.get() {
-        (false, ..) => loading_state(view, 8),
-        (true, true, false) => {
-            absence_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY)
-        }
-        (true, true, true) => absence_state(Icon::CHECK, "No results", text::NO_SUCH_FINDINGS_BODY),
-        (true, false, _) => view! {
+        ListState::Loading => loading_state(view, 8),
+        ListState::Empty => absence_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY),
+        ListState::NoMatch => absence_state(Icon::CHECK, "No results", text::NO_SUCH_FINDINGS_BODY),
+        ListState::Rows => view! {
             <ul class="finding-list" aria-label="Findings">
                 {keyed_rows(numbered_rows, |(_, finding), _| finding_row(&finding))}
             </ul>
@@ -91,7 +90,7 @@ pub(crate) fn Findings() -> impl IntoView {
             <header class="page-head">
                 <h1>
                     "Findings"
-                    <span class="count num">{dynamic(move || total().filter(|_| state.get().0 && has_evidence.get()).map(|total| format_number(u64::from(total))))}</span>
+                    <span class="count num">{dynamic(total)}</span>
                 </h1>
             </header>
             <div class="body">

@@ -46,6 +46,41 @@ struct GraphView {
 }
 
 impl GraphView {
+    fn new(waits: Memo<WaitGraph>, selected: Memo<Option<String>>) -> Self {
+        let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
+        let expanded = RwSignal::new(BTreeSet::new());
+        let diagram =
+            Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
+        let layout = Memo::new(move |before: Option<&Layout>| {
+            diagram.with(|diagram| compute_layout(diagram, before))
+        });
+
+        let highlighted = Memo::new(move |_| {
+            let key = Node::Session(selected.get()?);
+            diagram.with(|diagram| {
+                diagram
+                    .nodes
+                    .contains(&key)
+                    .then(|| transitive_waiters(diagram, &key))
+            })
+        });
+
+        Self {
+            router: expect_context(),
+            waits,
+            diagram,
+            layout,
+            highlighted,
+            selected,
+            expanded,
+            pan_zoom: RwSignal::new(PanZoom::IDENTITY),
+            focused: RwSignal::new(None),
+            dragged: StoredValue::new(false),
+            move_focus: StoredValue::new(false),
+            viewport: NodeRef::new(),
+        }
+    }
+
     fn size(self) -> (f64, f64) {
         let element = self.viewport.get_untracked();
         element.map_or((0.0, 0.0), |div| {
@@ -95,6 +130,19 @@ impl GraphView {
         }
     }
 
+    /// The only node in the tab order: the focused one or the first. Reactive.
+    fn tab_stop(self) -> Option<Node> {
+        let is_shown = |node: &Node| self.layout.read().cells.contains_key(node);
+        let focused = self.focused.get().filter(is_shown);
+
+        focused.or_else(|| self.diagram.read().nodes.first().cloned())
+    }
+
+    /// Reactive.
+    fn group_size(self, group: &Node) -> usize {
+        self.diagram.read().groups.get(group).map_or(0, Vec::len)
+    }
+
     fn activate(self, key: &Node) {
         match key.session() {
             Some(session) if self.selected.get_untracked() == Some(session) => {
@@ -119,38 +167,13 @@ pub(crate) fn wait_graph_view(
     waits: Memo<WaitGraph>,
     selected: Memo<Option<String>>,
 ) -> impl IntoView {
-    let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
-    let expanded = RwSignal::new(BTreeSet::new());
-    let diagram =
-        Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
-    let layout = Memo::new(move |before: Option<&Layout>| {
-        diagram.with(|diagram| compute_layout(diagram, before))
-    });
-
-    let highlighted = Memo::new(move |_| {
-        let key = Node::Session(selected.get()?);
-        diagram.with(|diagram| {
-            diagram
-                .nodes
-                .contains(&key)
-                .then(|| transitive_waiters(diagram, &key))
-        })
-    });
-
-    let graph = GraphView {
-        router: expect_context(),
-        waits,
+    let graph = GraphView::new(waits, selected);
+    let GraphView {
         diagram,
         layout,
-        highlighted,
         selected,
-        expanded,
-        pan_zoom: RwSignal::new(PanZoom::IDENTITY),
-        focused: RwSignal::new(None),
-        dragged: StoredValue::new(false),
-        move_focus: StoredValue::new(false),
-        viewport: NodeRef::new(),
-    };
+        ..
+    } = graph;
 
     // Fit the width once. Afterwards the user is in control.
     Effect::new(move |fitted: Option<bool>| {
@@ -160,6 +183,7 @@ pub(crate) fn wait_graph_view(
         }
         ready
     });
+
     Effect::new(move || {
         if let Some(session) = selected.get() {
             // Wait until the panel beside the graph has its width.
@@ -183,10 +207,6 @@ pub(crate) fn wait_graph_view(
         )
     };
 
-    let collapse_button = move || {
-        view! { <button type="button" class="button small" on:click=move |_| expanded.write().clear()>"Collapse groups"</button> }
-    };
-
     view! {
         <section class="graph" data-testid="wait-graph">
             <div
@@ -199,12 +219,8 @@ pub(crate) fn wait_graph_view(
             >
                 <svg width="100%" height="100%" role="group" aria-label="Wait graph: blockers on the left, waiters on the right" aria-description=text::GRAPH_KEYS>
                     <defs>
-                        <marker id="arrow" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="7" markerHeight="7" orient="auto-start-reverse">
-                            <path class="arrow" d="M1 1 7 4 1 7z"></path>
-                        </marker>
-                        <marker id="arrow-critical" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="7" markerHeight="7" orient="auto-start-reverse">
-                            <path class="arrow critical" d="M1 1 7 4 1 7z"></path>
-                        </marker>
+                        {arrow_marker("arrow", "arrow")}
+                        {arrow_marker("arrow-critical", "arrow critical")}
                     </defs>
                     <g transform=transform>
                         {keyed_rows(edges, move |edge, _| edge_view(graph, edge))}
@@ -212,23 +228,47 @@ pub(crate) fn wait_graph_view(
                     </g>
                 </svg>
             </div>
-            <div class="graph-foot">
-            <p class="legend quiet">
-                <span><span class="marker holds" aria-hidden="true"></span> "holder"</span>
-                <span><span class="marker waits" aria-hidden="true"></span> "waiter"</span>
-                <span>
-                    <svg class="legend-line" width="28" height="8" viewBox="0 0 28 8" aria-hidden="true"><path class="wait-line line" d="M2 4H26"></path></svg>
-                    "ahead in line"
-                </span>
-            </p>
-            <div class="graph-tools">
-                {icon_button("Zoom out", Icon::MINUS, None, move || graph.zoom(1.0 / ZOOM_FACTOR))}
-                {icon_button("Zoom in", Icon::PLUS, None, move || graph.zoom(ZOOM_FACTOR))}
-                {icon_button("Fit to view", Icon::FIT, None, move || graph.fit(PanZoom::MIN_SCALE))}
-                {when(move || !expanded.read().is_empty(), collapse_button)}
-            </div>
-            </div>
+            <div class="graph-foot">{legend()} {tools(graph)}</div>
         </section>
+    }
+}
+
+fn arrow_marker(id: &'static str, class: &'static str) -> impl IntoView {
+    view! {
+        <marker id=id viewBox="0 0 8 8" refX="6" refY="4" markerWidth="7" markerHeight="7" orient="auto-start-reverse">
+            <path class=class d="M1 1 7 4 1 7z"></path>
+        </marker>
+    }
+}
+
+fn legend() -> impl IntoView {
+    view! {
+        <p class="legend quiet">
+            <span><span class="marker holds" aria-hidden="true"></span> "holder"</span>
+            <span><span class="marker waits" aria-hidden="true"></span> "waiter"</span>
+            <span>
+                <svg class="legend-line" width="28" height="8" viewBox="0 0 28 8" aria-hidden="true">
+                    <path class="wait-line line" d="M2 4H26"></path>
+                </svg>
+                "ahead in line"
+            </span>
+        </p>
+    }
+}
+
+fn tools(graph: GraphView) -> impl IntoView {
+    let collapse = move |_| graph.expanded.write().clear();
+    let collapse_button = move || {
+        view! { <button type="button" class="button small" on:click=collapse>"Collapse groups"</button> }
+    };
+
+    view! {
+        <div class="graph-tools">
+            {icon_button("Zoom out", Icon::MINUS, None, move || graph.zoom(1.0 / ZOOM_FACTOR))}
+            {icon_button("Zoom in", Icon::PLUS, None, move || graph.zoom(ZOOM_FACTOR))}
+            {icon_button("Fit to view", Icon::FIT, None, move || graph.fit(PanZoom::MIN_SCALE))}
+            {when(move || !graph.expanded.read().is_empty(), collapse_button)}
+        </div>
     }
 }
 
@@ -257,104 +297,32 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     });
 
     let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
-    // Only one node is in the tab order: the focused one or the first.
-    let is_current = Memo::new(move |_| {
-        let focused = graph
-            .focused
-            .get()
-            .filter(|node| graph.layout.read().cells.contains_key(node));
-        let current = focused.or_else(|| graph.diagram.read().nodes.first().cloned());
-        current == Some(key.get_value())
-    });
+    let is_current = Memo::new(move |_| graph.tab_stop().as_ref() == Some(&*key.read_value()));
 
     let element = NodeRef::<leptos::svg::G>::new();
-    Effect::new(move || {
-        let is_focused = graph.focused.read().as_ref() == Some(&*key.read_value());
-        if is_focused
-            && graph.move_focus.get_value()
-            && let Some(element) = element.get()
-        {
-            graph.move_focus.set_value(false);
-            let _ = element.unchecked_ref::<web_sys::HtmlElement>().focus();
-        }
-    });
-
-    let count = move || {
-        graph
-            .diagram
-            .read()
-            .groups
-            .get(&*key.read_value())
-            .map_or(0, Vec::len)
-    };
+    follow_focus(graph, key, element);
 
     let name = move || match info.get() {
         Some(node) => truncate_middle(&node_name(&node), MAX_SESSION_NAME_CHARS),
-        None => text::more(count()),
+        None => text::more(graph.group_size(&key.read_value())),
     };
 
-    let second_line = move || {
-        info.with(|node| match node {
-            Some(node) if node.deadlocked => {
-                format!("deadlock · {}", text::blocked_count(node.blocked_total))
-            }
-            Some(node) if node.blocked_total > 0 => text::blocked_count(node.blocked_total),
-            Some(node) => node
-                .client
-                .clone()
-                .unwrap_or_else(|| short_session(node.session)),
-            None => "click to expand".to_owned(),
-        })
+    let second_line = move || second_line(info.read().as_ref());
+    let label = move || node_label([name(), second_line()], info.read().as_ref());
+
+    let transform = move || {
+        let (x, y) = node_position(cell.get().unwrap_or_default());
+        format!("translate({x} {y})")
     };
 
-    // The accessible name must start with the visible text for voice control.
-    let label = move || {
-        let mut parts = vec![name(), second_line()];
-        if let Some(node) = info.read().as_ref() {
-            if node.root && !node.deadlocked {
-                parts.push("Root blocker".to_owned());
-            }
-            parts.push(text::node_label(
-                &node_name(node),
-                node.holds.len(),
-                node.waits.len(),
-            ));
-        }
-
-        parts.join(", ")
-    };
-
-    let title = move || {
-        info.read().as_ref().map(|node| {
-            let parts = [
-                Some(node.session.to_string()),
-                node.identity.clone(),
-                node.client.clone(),
-            ];
-            view! { <title>{parts.into_iter().flatten().collect::<Vec<_>>().join("\n")}</title> }
-        })
-    };
-
-    let badge = move || {
-        if read(|node| node.deadlocked) {
-            // Icon for critical findings.
-            view! { <path class="node-alarm" d="M161.6 16.9h4.8l3.4 3.4v4.8l-3.4 3.4h-4.8l-3.4-3.4v-4.8zM164 19.6v3.4M164 25.6h.01"></path> }
-                .into_any()
-        } else if read(|node| node.root) {
-            view! {
-                <g class="node-head">
-                    <title>{text::ROOT_BLOCKER_HINT}</title>
-                    <rect x="104" y="25" width="72" height="15" rx="3"></rect>
-                    <text x="140" y="36" text-anchor="middle">"Root blocker"</text>
-                </g>
-            }
-            .into_any()
-        } else {
-            ().into_any()
+    let press = move |_| {
+        if !graph.dragged.get_value() {
+            graph.activate(&key.get_value());
         }
     };
 
     let holds = Memo::new(move |_| read(|node| !node.holds.is_empty()));
+
     view! {
         <g
             class="wait-node"
@@ -364,32 +332,104 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             class:root=move || read(|node| node.root)
             class:deadlocked=move || read(|node| node.deadlocked)
             node_ref=element
-            transform=move || {
-                let (x, y) = node_position(cell.get().unwrap_or_default());
-                format!("translate({x} {y})")
-            }
+            transform=transform
             tabindex=move || if is_current.get() { "0" } else { "-1" }
             role="button"
             aria-label=label
             aria-pressed=move || session.map(|_| is_chosen.get().to_string())
             data-testid=if session.is_some() { "wait-node" } else { "wait-fold" }
             data-session=session.map(|session| session.to_string())
-            on:click=move |_| {
-                if !graph.dragged.get_value() {
-                    graph.activate(&key.get_value());
-                }
-            }
+            on:click=press
             on:focus=move |_| graph.focused.set(Some(key.get_value()))
         >
-            {dynamic(title)}
+            {dynamic(move || info.read().as_ref().map(node_tooltip))}
             <rect class="node-box" width=NODE_WIDTH.to_string() height=NODE_HEIGHT.to_string() rx="6"></rect>
             <circle class="node-marker" class:holds=holds cx="17" cy=(NODE_HEIGHT / 2.0).to_string() r="6"></circle>
             <text class="node-name" x="33" y="20">{name}</text> " "
             <text class="node-below" x="33" y="36">{second_line}</text> " "
-            {dynamic(badge)}
+            {dynamic(move || info.read().as_ref().and_then(node_badge))}
         </g>
     }
     .into_any()
+}
+
+/// Gives a node the browser's focus when the keyboard moves to it.
+fn follow_focus(graph: GraphView, key: StoredValue<Node>, element: NodeRef<leptos::svg::G>) {
+    Effect::new(move || {
+        let is_focused = graph.focused.read().as_ref() == Some(&*key.read_value());
+
+        if is_focused
+            && graph.move_focus.get_value()
+            && let Some(element) = element.get()
+        {
+            graph.move_focus.set_value(false);
+            let _ = element.unchecked_ref::<web_sys::HtmlElement>().focus();
+        }
+    });
+}
+
+/// `None` is a group.
+fn second_line(node: Option<&WaitNode>) -> String {
+    match node {
+        Some(node) if node.deadlocked => {
+            format!("deadlock · {}", text::blocked_count(node.blocked_total))
+        }
+        Some(node) if node.blocked_total > 0 => text::blocked_count(node.blocked_total),
+        Some(node) => node
+            .client
+            .clone()
+            .unwrap_or_else(|| short_session(node.session)),
+        None => "click to expand".to_owned(),
+    }
+}
+
+/// The accessible name must start with the visible lines for voice control.
+fn node_label(lines: [String; 2], node: Option<&WaitNode>) -> String {
+    let mut parts = Vec::from(lines);
+
+    if let Some(node) = node {
+        if node.root && !node.deadlocked {
+            parts.push("Root blocker".to_owned());
+        }
+        parts.push(text::node_label(
+            &node_name(node),
+            node.holds.len(),
+            node.waits.len(),
+        ));
+    }
+
+    parts.join(", ")
+}
+
+fn node_tooltip(node: &WaitNode) -> impl IntoView + use<> {
+    let parts = [
+        Some(node.session.to_string()),
+        node.identity.clone(),
+        node.client.clone(),
+    ];
+    let lines: Vec<String> = parts.into_iter().flatten().collect();
+
+    view! { <title>{lines.join("\n")}</title> }
+}
+
+fn node_badge(node: &WaitNode) -> Option<AnyView> {
+    const CRITICAL_ICON: &str =
+        "M161.6 16.9h4.8l3.4 3.4v4.8l-3.4 3.4h-4.8l-3.4-3.4v-4.8zM164 19.6v3.4M164 25.6h.01";
+
+    if node.deadlocked {
+        return Some(view! { <path class="node-alarm" d=CRITICAL_ICON></path> }.into_any());
+    }
+
+    node.root.then(|| {
+        view! {
+            <g class="node-head">
+                <title>{text::ROOT_BLOCKER_HINT}</title>
+                <rect x="104" y="25" width="72" height="15" rx="3"></rect>
+                <text x="140" y="36" text-anchor="middle">"Root blocker"</text>
+            </g>
+        }
+        .into_any()
+    })
 }
 
 fn edge_view(graph: GraphView, edge: Edge) -> AnyView {

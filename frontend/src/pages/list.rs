@@ -8,8 +8,8 @@ use zooscope_protocol::View;
 
 use crate::browser::closest_target;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, icon, latest, loading_state, no_matches,
-    option_control, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, ListState, dynamic, icon, latest, loading_state,
+    no_matches, option_control, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
 use crate::router::{Page, Router, UrlOption};
@@ -94,6 +94,14 @@ pub(crate) struct List<C, T: Send + Sync + 'static> {
     pub(crate) empty_state: fn() -> AnyView,
 }
 
+impl<C, T: Send + Sync> Clone for List<C, T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<C, T: Send + Sync> Copy for List<C, T> {}
+
 #[derive(Clone, Copy)]
 pub(crate) struct ListData {
     pub(crate) view: ViewHandle,
@@ -119,19 +127,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let List {
-        class,
-        title,
-        row_testid,
-        filter,
-        columns,
-        keys,
-        find,
-        page,
-        row_class,
-        empty_state,
-    } = list;
-    let loaded = Memo::new(move |_| view.read(keys));
+    let loaded = Memo::new(move |_| view.read(list.keys));
 
     let keys = Memo::new(move |_| {
         loaded
@@ -142,7 +138,6 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     });
 
     let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
-    let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
     load_more_rows(limit, handle, move || {
@@ -155,83 +150,95 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             .and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
     });
 
-    let row = move |key: String, index: Signal<usize>| {
-        let wanted = key.clone();
-        let row = latest(move || view.read(|content: &C| find(content, &wanted)).flatten());
-        let page = page(key.clone());
-        let (path, session) = match &page {
-            Page::Session(id) => (None, Some(id.clone())),
-            _ => (Some(key.clone()), None),
-        };
+    let row = move |key, index| list_row(list, view, selected, key, index);
 
-        let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
-        let class = move || {
-            let class = row.read().as_ref().map_or("", row_class);
-            if is_selected.get() {
-                format!("row chosen {class}")
-            } else {
-                format!("row {class}")
-            }
-        };
-
-        let open = StoredValue::new(page);
-        let open = move || router.open_beside(open.get_value());
-
-        view! {
-            <div
-                {..row_attributes(row_testid, index, open)}
-                class=class
-                data-path=path
-                data-session=session
-                aria-selected=move || is_selected.get().to_string()
-            >
-                {cells(columns, row)}
-            </div>
-        }
-        .into_any()
-    };
-
-    // Redraw the list only when this changes, not for each row.
     let state = Memo::new(move |_| {
-        (
-            ready.get(),
-            total.get() == Some(0),
-            query.with(String::is_empty),
-        )
+        let row_count = total.get().unwrap_or(0) as usize;
+        ListState::of(view, row_count).filtered_if(!query.read().is_empty())
     });
 
     let rows = move || match state.get() {
-        (true, true, true) => empty_state(),
-        (true, true, false) => no_matches("q"),
-        (true, false, _) => {
-            untrack(|| grid(handle, class, title, column_titles(columns), ordered, row))
-        }
-        (false, ..) => untrack(|| loading_state(view, 12)),
+        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Empty => (list.empty_state)(),
+        ListState::NoMatch => no_matches("q"),
+        ListState::Rows => untrack(|| {
+            let head = column_titles(list.columns);
+            grid(handle, list.class, list.title, head, ordered, row)
+        }),
     };
 
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let number = move || {
         total
             .get()
-            .filter(|_| ready.get() && has_evidence.get())
+            .filter(|_| state.get() != ListState::Loading && has_evidence.get())
             .map(|total| format_number(u64::from(total)))
     };
 
     let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
-    let list = view! {
-        <section class="page" aria-label=title>
+
+    let page = view! {
+        <section class="page" aria-label=list.title>
             <header class="page-head">
-                <h1>{title} <span class="count num">{dynamic(number)}</span></h1>
+                <h1>{list.title} <span class="count num">{dynamic(number)}</span></h1>
                 <span class="spacer"></span>
                 {tools}
-                <FilterField hint=filter.0 label=filter.1/>
+                <FilterField hint=list.filter.0 label=list.filter.1/>
                 {notes}
             </header>
             {dynamic(rows)}
             {dynamic(truncated)}
         </section>
     };
-    split_page(list.into_any(), selected, detail)
+
+    split_page(page.into_any(), selected, detail)
+}
+
+fn list_row<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
+    list: List<C, T>,
+    view: ViewHandle,
+    selected: Memo<Option<String>>,
+    key: String,
+    index: Signal<usize>,
+) -> AnyView {
+    let router = expect_context::<Router>();
+    let wanted = key.clone();
+    let row = latest(move || {
+        view.read(|content: &C| (list.find)(content, &wanted))
+            .flatten()
+    });
+
+    let page = (list.page)(key.clone());
+    let (path, session) = match &page {
+        Page::Session(id) => (None, Some(id.clone())),
+        _ => (Some(key.clone()), None),
+    };
+
+    let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
+    let class = move || {
+        let class = row.read().as_ref().map_or("", list.row_class);
+        if is_selected.get() {
+            format!("row chosen {class}")
+        } else {
+            format!("row {class}")
+        }
+    };
+
+    let open = StoredValue::new(page);
+    let open = move || router.open_beside(open.get_value());
+
+    view! {
+        <div
+            {..row_attributes(list.row_testid, index, open)}
+            class=class
+            data-path=path
+            data-session=session
+            aria-selected=move || is_selected.get().to_string()
+        >
+            {cells(list.columns, row)}
+        </div>
+    }
+    .into_any()
 }
 
 /// A list with the page of its selected row beside it.

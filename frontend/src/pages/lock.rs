@@ -4,13 +4,14 @@ mod timeline;
 
 use leptos::prelude::*;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, View, ZnodePath};
+use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath};
 
 use crate::components::{
-    CopyButton, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state, command_line_copies,
-    detection_note, dynamic, elapsed_with_level, error_state, keyed_rows, latest, level_class,
-    level_mark, level_of, level_of_codes, loading_state, locked_chip, option_control, path_links,
-    protection_note, recipe_facts, release_lock, release_member, show_more, text_of,
+    CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
+    command_line_copies, detection_note, dynamic, elapsed_with_level, error_state, keyed_rows,
+    latest, level_class, level_mark, level_of, level_of_codes, loading_state, locked_chip,
+    option_control, path_links, protection_note, recipe_facts, release_lock, release_member,
+    show_more, text_of, when,
 };
 use crate::format::member_name;
 use crate::pages::list::detail_head;
@@ -36,7 +37,53 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let holder = view.select(|detail: &LockDetail| detail.holders.first().cloned());
-    let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
+    let state = DetailState::follow(view, lock);
+
+    let is_timeline = Memo::new(move |_| router.option("view", &VIEWS));
+    let content = move || match is_timeline.get() {
+        true => untrack(|| lock_timeline(znode.to_string())),
+        false => untrack(|| current_state(view, &znode, lock, state)),
+    };
+
+    // In the timeline this button would release a lock that the page does not show.
+    let has_button = Memo::new(move |_| !is_timeline.get() && state.get() == DetailState::Found);
+    let buttons = view! {
+        {option_control("View", "view", &VIEWS)}
+        {dynamic(move || has_button.get().then(|| release_lock(RELEASE_LOCK, lock, holder)))}
+    };
+
+    let title = view! { <h1 class="path-title">{path_links(&path)}</h1> };
+    let facts = dynamic(move || lock.read().as_ref().map(lock_facts));
+
+    view! {
+        <section class="page scrolls" aria-label=path.clone() data-testid="lock-page">
+            {detail_head(title, buttons, facts)}
+            <div class="body">{dynamic(content)}</div>
+        </section>
+    }
+    .into_any()
+}
+
+fn lock_facts(lock: &Lock) -> impl IntoView + use<> {
+    let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
+    let blocked = (lock.waiter_count > 0)
+        .then(|| text::waiting_and_blocked(lock.waiter_count, lock.blocked_total));
+
+    view! {
+        {recipe_facts(text::lock_kind(lock.kind), &lock.recipe, lock.confidence)}
+        {(!several_holders.is_empty()).then(|| view! { <span>{several_holders}</span> })}
+        {blocked.map(|blocked| view! { <span title=text::TOTAL_BLOCKED_HINT>{blocked}</span> })}
+    }
+}
+
+/// The page without the timeline.
+fn current_state(
+    view: ViewHandle,
+    path: &ZnodePath,
+    lock: Memo<Option<Lock>>,
+    state: Memo<DetailState>,
+) -> AnyView {
+    let router = expect_context::<Router>();
 
     let findings = Memo::new(move |_| {
         lock.read()
@@ -50,90 +97,57 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
     });
 
-    let declare = Memo::new(move |_| {
-        let route = |detail: &LockDetail| {
-            let members = detail
-                .holders
-                .iter()
-                .chain(&detail.waiters)
-                .take(INITIAL_MEMBERS);
-            let members: Vec<Member> = members.cloned().collect();
-            declaration_route(&router.cluster(), detail.lock.as_deref()?, &members)
-        };
-
-        Some(
-            view.read(route)??
-                .with(MOMENT, &router.query(MOMENT))
-                .href(),
-        )
-    });
-
-    let facts = move || {
-        lock.read().as_ref().map(|lock| {
-            let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
-            let blocked = (lock.waiter_count > 0).then(|| text::waiting_and_blocked(lock.waiter_count, lock.blocked_total));
-            view! {
-                {recipe_facts(text::lock_kind(lock.kind), &lock.recipe, lock.confidence)}
-                {(!several_holders.is_empty()).then(|| view! { <span>{several_holders}</span> })}
-                {blocked.map(|blocked| view! { <span title=text::TOTAL_BLOCKED_HINT>{blocked}</span> })}
-            }
-        })
-    };
-
-    let own_path = znode.clone();
+    let own_path = path.clone();
     let body = move || match state.get() {
-        (true, true) => view! {
+        DetailState::Loading => loading_state(view, 6),
+        DetailState::Missing => {
+            absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY)
+        }
+        DetailState::Found => view! {
             {member_list(view, lock, findings)}
             {remedies::remedy_section(view, &own_path)}
         }
         .into_any(),
-        (true, false) => absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY),
-        (false, _) => loading_state(view, 6),
     };
 
-    let own_path = path.clone();
-    let now = move || {
-        let body = body.clone();
-        let tree_path = own_path.clone();
-
-        view! {
-            {dynamic(move || protection.get().map(protection_note))}
-            {remedies::findings_with_cures(view, &znode, findings)}
-            {dynamic(body)}
-            {dynamic(move || explanation.get().map(detection_note))}
-            {dynamic(move || declare.get().map(|href| view! {
-                <p class="footnote">
-                    <a class="link" href=href title=text::DECLARE_THIS_HINT data-testid="declare-layout">"Declare this layout"</a>
-                </p>
-            }))}
-            {events::recent_events("Recent events", znode.clone(), 12)}
-            {command_line_copies(&own_path)}
-            <p class="footnote"><a class="link" href=router.live_href(Page::Tree(Some(tree_path)))>"Show in tree"</a></p>
-        }
-        .into_any()
-    };
-
-    let is_timeline = Memo::new(move |_| router.option("view", &VIEWS));
-    let timeline_path = path.clone();
-    let content = move || match is_timeline.get() {
-        true => untrack(|| lock_timeline(timeline_path.clone())),
-        false => untrack(&now),
-    };
-
-    // In the timeline this button would release a lock that the page does not show.
-    let has_button = Memo::new(move |_| !is_timeline.get() && state.get().1);
-    let buttons = view! {
-        {option_control("View", "view", &VIEWS)}
-        {dynamic(move || has_button.get().then(|| release_lock(RELEASE_LOCK, lock, holder)))}
-    };
+    let in_tree = router.live_href(Page::Tree(Some(path.to_string())));
 
     view! {
-        <section class="page scrolls" aria-label=path.clone() data-testid="lock-page">
-            {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, buttons, dynamic(facts))}
-            <div class="body">{dynamic(content)}</div>
-        </section>
+        {dynamic(move || protection.get().map(protection_note))}
+        {remedies::findings_with_cures(view, path, findings)}
+        {dynamic(body)}
+        {dynamic(move || explanation.get().map(detection_note))}
+        {declare_link(view)}
+        {events::recent_events("Recent events", path.clone(), 12)}
+        {command_line_copies(path.as_str())}
+        <p class="footnote"><a class="link" href=in_tree>"Show in tree"</a></p>
     }
     .into_any()
+}
+
+/// Empty unless the lock can be declared.
+fn declare_link(view: ViewHandle) -> impl IntoView {
+    let router = expect_context::<Router>();
+
+    let href = view.select(move |detail: &LockDetail| {
+        let members = detail.holders.iter().chain(&detail.waiters);
+        let members: Vec<Member> = members.take(INITIAL_MEMBERS).cloned().collect();
+
+        let route = declaration_route(&router.cluster(), detail.lock.as_deref()?, &members)?;
+        Some(route.with(MOMENT, &router.query(MOMENT)).href())
+    });
+
+    dynamic(move || {
+        let href = href.get()?;
+
+        Some(view! {
+            <p class="footnote">
+                <a class="link" href=href title=text::DECLARE_THIS_HINT data-testid="declare-layout">
+                    "Declare this layout"
+                </a>
+            </p>
+        })
+    })
 }
 
 fn member_list(
@@ -144,7 +158,7 @@ fn member_list(
     let all = RwSignal::new(false);
     let holders = view.select(|detail: &LockDetail| detail.holders.clone());
     let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
-    let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.waiter_count));
+    let waiter_count = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.waiter_count));
     let held_by = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.held_by));
     let several_holders = Memo::new(move |_| held_by.get() > 1);
 
@@ -154,15 +168,6 @@ fn member_list(
             .as_ref()
             .is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
-
-    let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let no_holder = move || {
-        if has_evidence.get() {
-            "No holder"
-        } else {
-            "Holder unknown"
-        }
-    };
 
     let limit = move || {
         if all.get() {
@@ -190,7 +195,15 @@ fn member_list(
                     .find(|member| member.path.as_str() == path)
                     .cloned()
             });
-            member_row(lock, member, findings, index, several_holders)
+            member_row(
+                MemberRow {
+                    lock,
+                    member,
+                    index,
+                },
+                findings,
+                several_holders,
+            )
         })
     };
 
@@ -207,173 +220,156 @@ fn member_list(
         })
     };
 
+    let holder_marker = move || match is_group.get() {
+        true => "marker present",
+        false => "marker holds",
+    };
+
     view! {
         <ol class="member-list" aria-label="Holders and waiters, in order" data-testid="chain">
-            {dynamic(move || (holders.with(Vec::is_empty) && !is_group.get()).then(|| view! {
-                <li class="member-row"><span class="marker none" aria-hidden="true"></span><span class="quiet">{dynamic(no_holder)}</span></li>
-            }))}
+            {when(move || holders.with(Vec::is_empty) && !is_group.get(), no_holder_row)}
             {rows(holders)}
-            {dynamic(move || more(holders, held_by, if is_group.get() { "marker present" } else { "marker holds" }))}
+            {dynamic(move || more(holders, held_by, holder_marker()))}
             {rows(waiters)}
-            {dynamic(move || more(waiters, blocked, "marker waits"))}
+            {dynamic(move || more(waiters, waiter_count, "marker waits"))}
         </ol>
-        {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| absence_note("No waiters")))}
+        {dynamic(move || (waiter_count.get() == 0 && !is_group.get()).then(|| absence_note("No waiters")))}
+    }
+}
+
+fn no_holder_row() -> impl IntoView {
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let label = move || match has_evidence.get() {
+        true => "No holder",
+        false => "Holder unknown",
+    };
+
+    view! {
+        <li class="member-row">
+            <span class="marker none" aria-hidden="true"></span>
+            <span class="quiet">{dynamic(label)}</span>
+        </li>
+    }
+}
+
+/// A holder or waiter. All methods are reactive.
+#[derive(Clone, Copy)]
+struct MemberRow {
+    lock: Memo<Option<Lock>>,
+    member: Memo<Option<Member>>,
+    /// The position among the holders, or among the waiters.
+    index: ReadSignal<usize>,
+}
+
+impl MemberRow {
+    fn state(self) -> Option<MemberState> {
+        self.member.read().as_ref().map(|member| member.state)
+    }
+
+    fn lock_kind(self) -> Option<LockKind> {
+        self.lock.read().as_ref().map(|lock| lock.kind)
+    }
+
+    fn holds(self) -> bool {
+        self.state() == Some(MemberState::Holding)
+    }
+
+    fn is_private(self) -> bool {
+        self.member
+            .read()
+            .as_ref()
+            .is_some_and(|member| !member.has_stat())
+    }
+
+    fn has_session(self) -> bool {
+        self.member
+            .read()
+            .as_ref()
+            .is_some_and(|member| member.session.is_some())
+    }
+
+    /// Whether the console saw this holder acquire the lock.
+    fn is_acquisition_seen(self) -> bool {
+        self.index.get() == 0 && self.lock.read().as_ref().is_some_and(|lock| lock.held_seen)
+    }
+
+    fn marker_class(self) -> &'static str {
+        match self.state() {
+            Some(MemberState::Holding) => "marker holds",
+            Some(MemberState::Present) => "marker present",
+            _ => "marker waits",
+        }
+    }
+
+    fn position(self) -> String {
+        match self.state() {
+            Some(MemberState::Holding) | None => text::holder_word(self.lock_kind()).to_owned(),
+            Some(state) => text::member_position(self.index.get(), state),
+        }
+    }
+
+    fn state_word(self) -> &'static str {
+        match self.state() {
+            Some(MemberState::Holding) => self.lock_kind().map_or("", text::holding_word),
+            Some(state) => text::state_word(state),
+            None => "",
+        }
+    }
+
+    /// The start of the hold or the wait.
+    fn since(self) -> Option<Timestamp> {
+        // Without a stat, the tenure may be longer or shorter than the time since the znode was first seen.
+        if self.holds() && self.is_private() && !self.is_acquisition_seen() {
+            return None;
+        }
+
+        // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
+        let is_first_holder = self.holds() && self.index.get() == 0;
+        let held_since = is_first_holder
+            .then(|| self.lock.read().as_ref()?.held_since)
+            .flatten();
+        held_since.or_else(|| Some(self.member.read().as_ref()?.created))
+    }
+
+    /// The sign and the tooltip of a duration that is only a bound.
+    fn bound(self) -> Option<(&'static str, &'static str)> {
+        if self.is_private() {
+            return (!self.holds()).then_some(("≥ ", text::FIRST_SEEN));
+        }
+
+        (self.holds() && !self.is_acquisition_seen()).then_some(("≤ ", text::HELD_NOT_SEEN))
     }
 }
 
 fn member_row(
-    lock: Memo<Option<Lock>>,
-    member: Memo<Option<Member>>,
+    row: MemberRow,
     findings: Memo<Vec<Finding>>,
-    index: ReadSignal<usize>,
     several_holders: Memo<bool>,
 ) -> AnyView {
-    let holds = Memo::new(move |_| {
-        member
-            .read()
-            .as_ref()
-            .is_some_and(|member| member.state == MemberState::Holding)
-    });
+    let MemberRow { lock, member, .. } = row;
+    let holds = Memo::new(move |_| row.holds());
+    let bound = Memo::new(move |_| row.bound());
+    let is_private = Memo::new(move |_| row.is_private());
 
-    let router = expect_context::<Router>();
-    let marker_class = move || match member.read().as_ref().map(|member| member.state) {
-        Some(MemberState::Holding) => "marker holds",
-        Some(MemberState::Present) => "marker present",
-        _ => "marker waits",
-    };
-
-    let position = move || match member.read().as_ref() {
-        Some(member) if member.state != MemberState::Holding => {
-            text::member_position(index.get(), member.state)
-        }
-        _ => text::holder_word(lock.read().as_ref().map(|lock| lock.kind)).to_owned(),
-    };
-
-    // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
-    let since = move || {
-        let first = holds.get() && index.get() == 0;
-        let held = first.then(|| lock.read().as_ref()?.held_since).flatten();
-        held.or_else(|| member.read().as_ref().map(|member| member.created))
-    };
-
-    let is_locked = Memo::new(move |_| {
-        member
-            .read()
-            .as_ref()
-            .is_some_and(|member| !member.has_stat())
-    });
-
-    let is_seen =
-        move || index.get() == 0 && lock.read().as_ref().is_some_and(|lock| lock.held_seen);
-
-    // Without a stat, the tenure may be longer or shorter than the time since the znode was first seen.
-    let since = move || since().filter(|_| !(holds.get() && is_locked.get()) || is_seen());
-
-    let bound = move || match (holds.get(), is_locked.get()) {
-        (true, false) if !is_seen() => Some(("≤ ", text::HELD_NOT_SEEN)),
-        (false, true) => Some(("≥ ", text::FIRST_SEEN)),
-        _ => None,
-    };
-
-    let state_word = move || {
-        let kind = lock.read().as_ref().map(|lock| lock.kind);
-        match member.read().as_ref().map(|member| member.state) {
-            Some(MemberState::Holding) => kind.map_or("", text::holding_word),
-            Some(state) => text::state_word(state),
-            None => "",
-        }
-    };
-
-    let watched = move || {
-        let member = member.read();
-        let path = member.as_ref()?.waits_for.as_ref()?;
-        let name = path.name();
-        let end = name
-            .char_indices()
-            .rev()
-            .nth(9)
-            .map_or(0, |(start, _)| start);
-        let name = if end > 0 {
-            format!("…{}", &name[end..])
-        } else {
-            name.to_owned()
-        };
-        Some(view! { <span class="quiet mono" title=path.to_string()>"watches " {name}</span> })
-    };
-
-    let session = move || {
-        let session = member.read().as_ref()?.session?.to_string();
-        let href = router.live_href(Page::Session(session.clone()));
-        Some(
-            view! { <span class="mono session"><a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/></span> },
-        )
-    };
-
-    let has_session = move || {
-        member
-            .read()
-            .as_ref()
-            .is_some_and(|member| member.session.is_some())
-    };
-
-    let client = move || {
-        member
-            .read()
-            .as_ref()
-            .and_then(|member| member.client.clone())
-            .map(|client| format!("@ {client}"))
-    };
-
-    let mode = move || {
-        member
-            .read()
-            .as_ref()
-            .and_then(|member| text::mode(member.mode))
-    };
-
-    let name = member
+    let path = member
         .read_untracked()
         .as_ref()
         .map(|member| member.path.to_string())
         .unwrap_or_default();
-    let path = name.clone();
+    let findings = findings_about(path.clone(), findings);
+    let level = move || level_of_codes(&findings.read(), &[HELD_LONG, WAITING_LONG]);
 
-    // A short word. The full sentence is above, and in the tooltip.
-    let own_path = path.clone();
-    let own_findings = Memo::new(move |_| {
-        let names = |finding: &&Finding| {
-            finding
-                .members
-                .iter()
-                .any(|member| member.as_str() == own_path)
-        };
-
-        findings
-            .read()
-            .iter()
-            .filter(names)
-            .cloned()
-            .collect::<Vec<_>>()
-    });
-
-    let level = move || {
-        own_findings.with(|own_findings| level_of_codes(own_findings, &[HELD_LONG, WAITING_LONG]))
+    let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));
+    let mode = move || {
+        let mode = text::mode(member.read().as_ref()?.mode)?;
+        Some(view! { <span class="chip">{mode}</span> })
     };
 
-    let own_findings = move || {
-        let word = |finding: &Finding| {
-            let level = level_of(finding.severity);
-            let class = format!("member-problem {}", level_class(level));
-            view! {
-                <span class=class title=finding.sentence.clone() data-testid="member-finding" data-code=finding.code.clone()>
-                    {level_mark(level)} {text::short_finding(&finding.code)}
-                </span>
-            }
-        };
-
-        own_findings.with(|own_findings| {
-            (!own_findings.is_empty())
-                .then(|| view! { <span class="member-problems">{own_findings.iter().map(word).collect_view()}</span> })
+    // The chip takes the place of the session if that is unknown.
+    let private_chip = move |class: &'static str, has_session: bool| {
+        dynamic(move || {
+            let is_shown = is_private.get() && row.has_session() == has_session;
+            is_shown.then(|| view! { <span class=class>{locked_chip()}</span> })
         })
     };
 
@@ -382,26 +378,86 @@ fn member_row(
     };
 
     view! {
-        <li class="member-row" class:holds=holds data-testid=move || if holds.get() { "holder" } else { "waiter" } data-path=path>
-            <span class=marker_class aria-hidden="true"></span>
-            <span class="place num">{dynamic(position)}</span>
+        <li
+            class="member-row"
+            class:holds=holds
+            data-testid=move || if holds.get() { "holder" } else { "waiter" }
+            data-path=path.clone()
+        >
+            <span class=move || row.marker_class() aria-hidden="true"></span>
+            <span class="place num">{dynamic(move || row.position())}</span>
             <span class="who">
-                <span class="strong" title=name>{text_of(member, member_name)}</span>
+                <span class="strong" title=path.clone()>{text_of(member, member_name)}</span>
                 <span class="mono soft">{dynamic(client)}</span>
-                {dynamic(move || mode().map(|mode| view! { <span class="chip">{mode}</span> }))}
+                {dynamic(mode)}
             </span>
-            <span class="span num" title=move || bound().map(|(_, hint)| hint)>
-                <span class="quiet">{dynamic(state_word)}" "</span>
-                {dynamic(move || bound().map(|(sign, _)| sign))}
-                {elapsed_with_level(since, level)}
+            <span class="span num" title=move || bound.get().map(|(_, hint)| hint)>
+                <span class="quiet">{dynamic(move || row.state_word())}" "</span>
+                {dynamic(move || bound.get().map(|(sign, _)| sign))}
+                {elapsed_with_level(move || row.since(), level)}
             </span>
-            {dynamic(session)}
-            {dynamic(move || (is_locked.get() && !has_session()).then(|| view! { <span class="session">{locked_chip()}</span> }))}
-            {dynamic(watched)}
+            {dynamic(move || member.read().as_ref().and_then(member_session))}
+            {private_chip("session", false)}
+            {dynamic(move || member.read().as_ref().and_then(watched_znode))}
             {dynamic(release_button)}
-            {dynamic(move || (is_locked.get() && has_session()).then(|| view! { <span class="member-problems">{locked_chip()}</span> }))}
-            {dynamic(own_findings)}
+            {private_chip("member-problems", true)}
+            {dynamic(move || finding_words(&findings.read()))}
         </li>
     }
     .into_any()
+}
+
+fn member_session(member: &Member) -> Option<impl IntoView + use<>> {
+    let session = member.session?.to_string();
+    let href = expect_context::<Router>().live_href(Page::Session(session.clone()));
+
+    Some(view! {
+        <span class="mono session">
+            <a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/>
+        </span>
+    })
+}
+
+/// Shows only the sequence number.
+fn watched_znode(member: &Member) -> Option<impl IntoView + use<>> {
+    const SHOWN_CHARS: usize = 10;
+
+    let path = member.waits_for.as_ref()?;
+    let name = path.name();
+    let name = match name.char_indices().rev().nth(SHOWN_CHARS - 1) {
+        Some((start, _)) if start > 0 => format!("…{}", &name[start..]),
+        _ => name.to_owned(),
+    };
+
+    Some(view! { <span class="quiet mono" title=path.to_string()>"watches " {name}</span> })
+}
+
+fn findings_about(path: String, findings: Memo<Vec<Finding>>) -> Memo<Vec<Finding>> {
+    Memo::new(move |_| {
+        let names_member =
+            |finding: &&Finding| finding.members.iter().any(|member| member.as_str() == path);
+        findings
+            .read()
+            .iter()
+            .filter(names_member)
+            .cloned()
+            .collect()
+    })
+}
+
+fn finding_words(findings: &[Finding]) -> Option<impl IntoView + use<>> {
+    let words: Vec<_> = findings.iter().map(finding_word).collect();
+    (!words.is_empty()).then(|| view! { <span class="member-problems">{words}</span> })
+}
+
+/// The full sentence is above the list, and in the tooltip.
+fn finding_word(finding: &Finding) -> impl IntoView + use<> {
+    let level = level_of(finding.severity);
+    let class = format!("member-problem {}", level_class(level));
+
+    view! {
+        <span class=class title=finding.sentence.clone() data-testid="member-finding" data-code=finding.code.clone()>
+            {level_mark(level)} {text::short_finding(&finding.code)}
+        </span>
+    }
 }

@@ -14,8 +14,8 @@ pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
 use crate::components::{
-    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, footnote,
-    loading_state, local_time, path_links, section, when,
+    CopyButton, DetailState, Icon, absence_state, age, command_line_copies, dynamic, error_state,
+    footnote, loading_state, local_time, path_links, section, when,
 };
 use crate::format::{format_number, format_size};
 use crate::pages::events;
@@ -47,29 +47,26 @@ pub(crate) fn node_panel(
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
     let fetched = fetch_node(node, max_bytes);
 
-    let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
+    let state = DetailState::follow(view, node);
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
     let exported_path = znode.clone();
     let directory = znode.clone();
 
     let export = move || {
-        state
-            .get()
-            .filter(|exists| *exists)
-            .map(|_| export::export_button(exported_path.clone()))
+        (state.get() == DetailState::Found).then(|| export::export_button(exported_path.clone()))
     };
 
     let editor = Editor::new(fetched);
-    let is_deleted = Signal::derive(move || state.get() == Some(false));
+    let is_deleted = Signal::derive(move || state.get() == DetailState::Missing);
     let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
 
     // ZooKeeper sends no events about a znode without READ permission.
     let has_events = move || stat.get().is_none_or(|stat| stat.is_known());
 
     let body = move || match state.get() {
-        None => loading_state(view, 8),
-        Some(false) => absence_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
-        Some(true) => view! {
+        DetailState::Loading => loading_state(view, 8),
+        DetailState::Missing => absence_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
+        DetailState::Found => view! {
             {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}
             {data::data_section(node, fetched, load_rest, edit_button(editor, load_rest))}
@@ -136,15 +133,21 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
         view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
     });
 
-    let parent_recipe = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
-        let label = if part.queue { "Part of the queue " } else { "Part of the lock " };
+    let parent = node.part_of.as_ref().filter(|part| part.path != node.path);
+    let parent_recipe = parent.map(|part| {
+        let label = match part.queue {
+            true => "Part of the queue ",
+            false => "Part of the lock ",
+        };
         let href = router.href(page(&part.path, part.queue));
+
         view! {
             <p class="soft">
                 {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · " {part.recipe.to_string()}
             </p>
         }
     });
+
     view! { {own_recipe} {parent_recipe} }
 }
 

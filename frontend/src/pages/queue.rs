@@ -13,10 +13,11 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    FilterField, Icon, ListHandle, REPLAY, REQUEUE, absence_state, age, countdown, detection_note,
-    dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest,
-    level_mark, level_of, loading_state, local_and_utc, lower_bound_sign, name_text, no_matches,
-    path_links, path_suffix, protection_note, recipe_disabled_reason, recipe_facts, text_of, when,
+    DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE, absence_state, age,
+    countdown, detection_note, dynamic, elapsed, empty_state, error_state, figure, finding_list,
+    icon, item_button, latest, level_mark, level_of, loading_state, local_and_utc,
+    lower_bound_sign, name_text, no_matches, path_links, path_suffix, protection_note,
+    recipe_disabled_reason, recipe_facts, text_of, when,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
@@ -48,31 +49,6 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         limit: limit.get(),
     });
     let queue = view.select(|detail: &QueueDetail| detail.queue.as_deref().cloned());
-    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
-
-    let keys = Memo::new(move |_| {
-        let filter = filter.read();
-        let matching = |detail: &QueueDetail| {
-            let items = detail
-                .items
-                .iter()
-                .filter(|item| item_matches(item, &filter));
-            items.map(|item| item.name.clone()).collect::<Vec<_>>()
-        };
-        view.read(matching).unwrap_or_default()
-    });
-
-    let loaded = view.select(|detail: &QueueDetail| detail.items.len());
-    let handle = ListHandle::new();
-    let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
-    load_more_rows(limit, handle, move || (loaded.get(), depth()));
-
-    // With a filter, load as many items as possible.
-    Effect::new(move || {
-        if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
-            limit.set(MAX_ROWS);
-        }
-    });
 
     let open_item = Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
     let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
@@ -93,81 +69,6 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let explanation = view.select(|detail: &QueueDetail| {
         Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
     });
-    let row = move |name: String, index: Signal<usize>| {
-        row(context, keys, name, index, open_item, findings)
-    };
-
-    let clock = expect_context::<Stream>().clock;
-    let is_past = Memo::new(move |_| clock.moment.with(Option::is_some));
-    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
-    let filtered = Memo::new(move |_| !filter.read().is_empty());
-
-    let state = Memo::new(move |_| {
-        let rows = (
-            keys.with(Vec::is_empty),
-            filtered.get(),
-            is_dead_letter_queue.get(),
-        );
-        (view.is_ready(), queue.with(Option::is_some), rows)
-    });
-
-    let list = move || match state.get() {
-        (true, false, _) => {
-            absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
-        }
-        (true, true, (true, true, _)) => no_matches(FILTER_KEY),
-        (true, true, (true, false, _)) if is_past.get() => empty_state(
-            Icon::HISTORY,
-            "Items are not recorded",
-            text::ITEMS_NOT_RECORDED,
-        ),
-        (true, true, (true, false, true)) => {
-            absence_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
-        }
-        (true, true, (true, false, false)) => absence_state(
-            Icon::QUEUE,
-            "The queue is empty",
-            "Consumers have taken every item.",
-        ),
-        (true, true, (false, _, is_dead_letter_queue)) => {
-            let head = head(context, keys, is_dead_letter_queue);
-            grid(
-                handle,
-                "t-items",
-                "Items in processing order",
-                head,
-                keys,
-                row,
-            )
-        }
-        (false, ..) => loading_state(view, 8),
-    };
-
-    let truncated = move || {
-        let shown = loaded.get();
-        let depth = depth();
-        (filtered.get() && depth as usize > shown)
-            .then(|| view! { <p class="footnote">{text::searched_items(shown, depth)}</p> })
-    };
-
-    // Keep the tools while the number of rows changes, because they contain a text field.
-    let exists = Memo::new(move |_| queue.read().is_some());
-    let tools = move || {
-        exists.get().then(|| {
-            view! {
-                <div class="item-tools">
-                    <FilterField
-                        key=FILTER_KEY
-                        testid="item-filter"
-                        hint="name or data"
-                        label="Filter items by name, data or reason"
-                        main=false
-                    />
-                    {(!is_dead_letter_queue.get()).then(|| put_button(context))}
-                </div>
-            }
-        })
-    };
 
     let facts = move || {
         let queue = queue.read();
@@ -179,25 +80,134 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         ))
     };
 
+    let title = view! { <h1 class="path-title">{path_links(&path)}</h1> };
+
     view! {
         <section class="page" aria-label=path.clone() data-testid="queue-page">
-            {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, (), dynamic(facts))}
-            {dynamic(move || state.get().1.then(|| queue_figures(queue)))}
+            {detail_head(title, (), dynamic(facts))}
+            {when(move || queue.read().is_some(), move || queue_figures(queue))}
             <div class="pad">
                 {dynamic(move || explanation.get().map(detection_note))}
                 {dynamic(move || protection.get().map(protection_note))}
                 {dynamic(move || findings.with(|findings| finding_list(findings)))}
             </div>
-            {dynamic(tools)}
+            // Keep the tools while the number of rows changes, because they contain a text field.
+            {when(move || queue.read().is_some(), move || item_tools(context))}
             {bulk_bar(context)}
-            {dynamic(list)}
-            {dynamic(truncated)}
+            {item_list(context, limit, open_item, findings)}
             {dynamic(move || open_item.get().map(|name| item_panel(context, name)))}
             {item_menu(context)}
             {put_dialog(context)}
         </section>
     }
     .into_any()
+}
+
+fn item_tools(context: QueueContext) -> impl IntoView {
+    view! {
+        <div class="item-tools">
+            <FilterField
+                key=FILTER_KEY
+                testid="item-filter"
+                hint="name or data"
+                label="Filter items by name, data or reason"
+                main=false
+            />
+            {when(move || !context.is_dead_letter_queue(), move || put_button(context))}
+        </div>
+    }
+}
+
+/// Raises `limit` when more items are needed.
+fn item_list(
+    context: QueueContext,
+    limit: RwSignal<u32>,
+    open_item: Memo<Option<String>>,
+    findings: Memo<Vec<Finding>>,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let view = context.view;
+    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
+
+    let keys = Memo::new(move |_| {
+        let filter = filter.read();
+        let matching = |detail: &QueueDetail| {
+            let items = detail
+                .items
+                .iter()
+                .filter(|item| item_matches(item, &filter));
+            items.map(|item| item.name.clone()).collect::<Vec<_>>()
+        };
+        view.read(matching).unwrap_or_default()
+    });
+
+    let loaded = view.select(|detail: &QueueDetail| detail.items.len());
+    let handle = ListHandle::new();
+    let depth = move || context.queue.read().as_ref().map_or(0, |queue| queue.depth);
+    load_more_rows(limit, handle, move || (loaded.get(), depth()));
+
+    // With a filter, load as many items as possible.
+    Effect::new(move || {
+        if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
+            limit.set(MAX_ROWS);
+        }
+    });
+
+    let queue_state = DetailState::follow(view, context.queue);
+    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let state = Memo::new(move |_| {
+        ListState::of(view, keys.with(Vec::len)).filtered_if(!filter.read().is_empty())
+    });
+
+    let row = move |name, index| row(context, keys, name, index, open_item, findings);
+    let list = move || match (queue_state.get(), state.get()) {
+        (DetailState::Missing, _) => {
+            absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
+        }
+        (_, ListState::Loading) => loading_state(view, 8),
+        (_, ListState::NoMatch) => no_matches(FILTER_KEY),
+        (_, ListState::Empty) => empty_queue(is_dead_letter_queue.get()),
+        (_, ListState::Rows) => {
+            let head = head(context, keys, is_dead_letter_queue.get());
+            grid(
+                handle,
+                "t-items",
+                "Items in processing order",
+                head,
+                keys,
+                row,
+            )
+        }
+    };
+
+    let truncated = move || {
+        let is_truncated = !filter.read().is_empty() && depth() as usize > loaded.get();
+        let note = is_truncated.then(|| text::searched_items(loaded.get(), depth()))?;
+        Some(view! { <p class="footnote">{note}</p> })
+    };
+
+    view! { {dynamic(list)} {dynamic(truncated)} }
+}
+
+/// Reactive.
+fn empty_queue(is_dead_letter_queue: bool) -> AnyView {
+    let clock = expect_context::<Stream>().clock;
+
+    if clock.moment.with(Option::is_some) {
+        empty_state(
+            Icon::HISTORY,
+            "Items are not recorded",
+            text::ITEMS_NOT_RECORDED,
+        )
+    } else if is_dead_letter_queue {
+        absence_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
+    } else {
+        absence_state(
+            Icon::QUEUE,
+            "The queue is empty",
+            "Consumers have taken every item.",
+        )
+    }
 }
 
 fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
@@ -282,38 +292,6 @@ fn row(
         router.set_query("item", &item);
     };
 
-    let chips = move || {
-        let item = item.read();
-        let item = item.as_ref()?;
-        let priority = item.priority.map(|priority| {
-            view! { <span class="chip priority">"priority " {priority}</span> }
-        });
-        let delay = item.not_before.map(delay_chip);
-
-        let taken = item.taken_by.map(|session| {
-            view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
-        });
-
-        let from = item.dead_letter_origin.as_ref().map(|letter| {
-            let from = path_suffix(letter.queue.as_str());
-            view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
-        });
-        Some(view! { {taken} {priority} {delay} {from} })
-    };
-
-    let taken_by = Memo::new(move |_| {
-        item.read()
-            .as_ref()
-            .and_then(|item| Some((item.taken_by?, item.owner.clone())))
-    });
-
-    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
-    let taken = move || match (taken_by.get(), set_aside.get()) {
-        (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
-        (None, Some(at)) => age(at).into_any(),
-        (None, None) => UNKNOWN.into_any(),
-    };
-
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |range: bool| {
         context.selection.toggle(
@@ -323,25 +301,17 @@ fn row(
         );
     };
 
-    let worst = Memo::new(move |_| {
-        let findings = findings.read();
-        let name = name.read_value();
-        let is_affected =
-            |finding: &&Finding| finding.members.iter().any(|member| member.name() == *name);
-        let worst = findings
-            .iter()
-            .filter(is_affected)
-            .max_by_key(|finding| finding.severity);
-        worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
-    });
-
-    let finding_mark = move || {
-        worst.get().map(|(level, sentence)| {
-            view! { <span title=sentence data-testid="member-finding">{level_mark(level)}</span> }
-        })
+    let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
+        "Enter" => open(),
+        "x" if !has_modifier(&event) => select(false),
+        "X" if !has_modifier(&event) => select(true),
+        _ => {}
     };
 
+    let position = move || format_number(index.get() as u64 + 1);
+    let size = |item: &Item| or_unknown(item.has_stat().then(|| format_size(u64::from(item.size))));
     let name = name.get_value();
+
     view! {
         <div
             class="row"
@@ -355,48 +325,108 @@ fn row(
             aria-rowindex=move || (index.get() + 2).to_string()
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| open()
-            on:keydown=move |event| {
-                let plain = !has_modifier(&event);
-                match event.key().as_str() {
-                    "Enter" => open(),
-                    "x" if plain => select(false),
-                    "X" if plain => select(true),
-                    _ => {}
-                }
-            }
+            on:keydown=handle_key
         >
-            <span class="c-mark" role="gridcell" on:click=|event| event.stop_propagation()>
-                <input
-                    type="checkbox"
-                    aria-label=format!("Select {name}")
-                    title="Select this item (x, or Shift for a range)"
-                    tabindex="-1"
-                    data-testid="item-mark"
-                    prop:checked=is_selected
-                    on:click=move |event: web_sys::MouseEvent| {
-                        event.stop_propagation();
-                        select(event.shift_key());
-                        // The browser has already toggled the checkbox, even if the selection did not change.
-                        event_target::<web_sys::HtmlInputElement>(&event).set_checked(is_selected.get_untracked());
-                    }
-                />
+            {selection_cell(&name, is_selected, select)}
+            <span class="c-place right num quiet" role="gridcell">{dynamic(position)}</span>
+            <span class="c-name mono" role="gridcell">
+                {finding_mark(name.clone(), findings)}
+                {name_text(&name)}
+                {dynamic(move || item.read().as_ref().map(item_chips))}
             </span>
-            <span class="c-place right num quiet" role="gridcell">{dynamic(move || format_number(index.get() as u64 + 1))}</span>
-            <span class="c-name mono" role="gridcell" >{dynamic(finding_mark)} {name_text(&name)} {dynamic(chips)}</span>
             <span class="c-age right" role="gridcell">
                 {lower_bound_sign(move || item.read().as_ref().is_some_and(|item| !item.has_stat()))}
                 {elapsed(move || item.read().as_ref().map(|item| item.created))}
                 <span class="only-narrow quiet">" ago"</span>
             </span>
-            <span class="c-size right num" role="gridcell">{text_of(item, |item| or_unknown(item.has_stat().then(|| format_size(u64::from(item.size)))))}</span>
+            <span class="c-size right num" role="gridcell">{text_of(item, size)}</span>
             <span class="c-preview mono soft" role="gridcell"><span class="cut">{text_of(item, data_preview)}</span></span>
-            <span class="c-taken mono" role="gridcell">
-                {dynamic(taken)}
-            </span>
+            <span class="c-taken mono" role="gridcell">{taken_by(item)}</span>
             <span class="c-action" role="gridcell">{primary_action(context, item)} {menu_button(context, name.clone())}</span>
         </div>
     }
     .into_any()
+}
+
+/// `select` is told whether to select a range.
+fn selection_cell(name: &str, is_selected: Memo<bool>, select: impl Fn(bool) + 'static) -> AnyView {
+    let press = move |event: web_sys::MouseEvent| {
+        event.stop_propagation();
+        select(event.shift_key());
+
+        // The browser has already toggled the checkbox, even if the selection did not change.
+        event_target::<web_sys::HtmlInputElement>(&event).set_checked(is_selected.get_untracked());
+    };
+
+    view! {
+        <span class="c-mark" role="gridcell" on:click=|event| event.stop_propagation()>
+            <input
+                type="checkbox"
+                aria-label=format!("Select {name}")
+                title="Select this item (x, or Shift for a range)"
+                tabindex="-1"
+                data-testid="item-mark"
+                prop:checked=is_selected
+                on:click=press
+            />
+        </span>
+    }
+    .into_any()
+}
+
+/// The worst finding about an item.
+fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
+    let worst = Memo::new(move |_| {
+        let findings = findings.read();
+        let is_affected =
+            |finding: &&Finding| finding.members.iter().any(|member| member.name() == name);
+        let worst = findings
+            .iter()
+            .filter(is_affected)
+            .max_by_key(|finding| finding.severity);
+        worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
+    });
+
+    dynamic(move || {
+        worst.get().map(|(level, sentence)| {
+            view! { <span title=sentence data-testid="member-finding">{level_mark(level)}</span> }
+        })
+    })
+}
+
+fn item_chips(item: &Item) -> impl IntoView + use<> {
+    let priority = item.priority.map(|priority| {
+        view! { <span class="chip priority">"priority " {priority}</span> }
+    });
+    let delay = item.not_before.map(delay_chip);
+
+    let taken = item.taken_by.map(|session| {
+        view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
+    });
+
+    let from = item.dead_letter_origin.as_ref().map(|letter| {
+        let from = path_suffix(letter.queue.as_str());
+        view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
+    });
+
+    view! { {taken} {priority} {delay} {from} }
+}
+
+/// The consumer of an item, or the age of a dead letter.
+fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
+    let taken_by = Memo::new(move |_| {
+        item.read()
+            .as_ref()
+            .and_then(|item| Some((item.taken_by?, item.owner.clone())))
+    });
+
+    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
+
+    dynamic(move || match (taken_by.get(), set_aside.get()) {
+        (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
+        (None, Some(at)) => age(at).into_any(),
+        (None, None) => UNKNOWN.into_any(),
+    })
 }
 
 fn delay_chip(at: Timestamp) -> impl IntoView {

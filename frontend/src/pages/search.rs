@@ -6,8 +6,8 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, absence_state, age, dynamic, focus_next_row,
-    path_text, skeleton, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, absence_state, age, button, dynamic, focus_next_row,
+    path_text, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
@@ -69,10 +69,11 @@ pub(crate) fn Search() -> impl IntoView {
     let found = search.found;
     let handle = ListHandle::new();
     let count = Memo::new(move |_| found.with(|found| found.items.len()));
-    let state = Memo::new(move |_| match (count.get(), search.is_running()) {
-        (0, true) => State::Searching,
-        (0, false) if found.with(|found| found.searched == 0) => State::NoQuery,
-        (0, false) => State::NoMatch,
+
+    let state = Memo::new(move |_| match count.get() {
+        0 if search.is_running() => State::Searching,
+        0 if found.with(|found| found.searched == 0) => State::NoQuery,
+        0 => State::NoMatch,
         _ => State::Rows,
     });
 
@@ -100,60 +101,18 @@ pub(crate) fn Search() -> impl IntoView {
         found.with(|found| (is_shown && found.searched > 0).then(|| text::search_progress(found)))
     };
 
-    let more = move || {
-        search.can_continue.get().then(|| {
-            view! {
-                <button type="button" class="button" data-testid="search-on" on:click=move |_| search.load_more()>"Search the rest"</button>
-            }
-        })
-    };
-
-    let truncated = Memo::new(move |_| found.with(|found| found.truncated));
-    // The button stays while the search starts again, so that it keeps the focus.
-    let has_large_znodes = Memo::new(move |_| search.all_data.get() || truncated.get() > 0);
-
-    let all_data = move || {
-        has_large_znodes.get().then(|| {
-            view! {
-                <button
-                    type="button"
-                    class="button"
-                    class:pressed=move || search.all_data.get()
-                    data-testid="search-all-data"
-                    aria-pressed=move || search.all_data.get().to_string()
-                    on:click=move |_| search.toggle_all_data()
-                >
-                    {dynamic(move || text::search_all_data(truncated.get()))}
-                </button>
-            }
-        })
-    };
-
     let error = move || {
         search.error.get().map(
             |error| view! { <p class="footnote warn" role="alert" data-testid="search-error">{error}</p> },
         )
     };
 
-    let large_znodes = move || {
-        let partly_searched = Some(truncated.get())
-            .filter(|count| *count > 0)
-            .map(text::partly_searched);
-        has_large_znodes.get().then(
-            || view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> },
-        )
-    };
+    let continue_button =
+        move || button("search-on", "Search the rest", move || search.load_more());
 
-    let handle_arrow = move |event: web_sys::KeyboardEvent| {
-        let is_handled = match event.key().as_str() {
-            "ArrowDown" => focus_next_row(true),
-            "ArrowUp" => focus_next_row(false),
-            _ => false,
-        };
-        if is_handled {
-            event.prevent_default();
-        }
-    };
+    let truncated = Memo::new(move |_| found.with(|found| found.truncated));
+    // The button stays while the search starts again, so that it keeps the focus.
+    let has_large_znodes = move || search.all_data.get() || truncated.get() > 0;
 
     view! {
         <section class="page" class:scrolls=move || state.get() != State::Rows aria-label="Search" data-testid="search-page" on:keydown=handle_arrow>
@@ -161,13 +120,46 @@ pub(crate) fn Search() -> impl IntoView {
                 <h1>"Search"</h1>
                 <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true/>
                 <span class="soft num" role="status" data-testid="search-progress">{dynamic(progress)}</span>
-                {dynamic(more)}
-                {dynamic(all_data)}
+                {when(move || search.can_continue.get(), continue_button)}
+                {when(has_large_znodes, move || all_data_button(search, truncated))}
             </header>
             {dynamic(error)}
             {dynamic(list)}
-            {dynamic(large_znodes)}
+            {dynamic(move || has_large_znodes().then(|| large_znodes_note(truncated.get())))}
         </section>
+    }
+}
+
+/// `truncated` counts the znodes that were not searched completely.
+fn all_data_button(search: ZnodeSearch, truncated: Memo<u64>) -> impl IntoView {
+    view! {
+        <button
+            type="button"
+            class="button"
+            class:pressed=move || search.all_data.get()
+            data-testid="search-all-data"
+            aria-pressed=move || search.all_data.get().to_string()
+            on:click=move |_| search.toggle_all_data()
+        >
+            {dynamic(move || text::search_all_data(truncated.get()))}
+        </button>
+    }
+}
+
+fn large_znodes_note(truncated: u64) -> impl IntoView {
+    let partly_searched = (truncated > 0).then(|| text::partly_searched(truncated));
+    view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> }
+}
+
+fn handle_arrow(event: web_sys::KeyboardEvent) {
+    let is_handled = match event.key().as_str() {
+        "ArrowDown" => focus_next_row(true),
+        "ArrowUp" => focus_next_row(false),
+        _ => false,
+    };
+
+    if is_handled {
+        event.prevent_default();
     }
 }
 

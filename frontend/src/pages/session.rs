@@ -7,9 +7,9 @@ use zooscope_protocol::{
 };
 
 use crate::components::{
-    CopyButton, Icon, absence_note, absence_state, dynamic, elapsed, error_state, evict_button,
-    figure, icon, keyed_rows, latest, level_mark, loading_state, lower_bound_sign, path_text,
-    release_membership, section, session_expiry, show_more, text_of,
+    CopyButton, DetailState, Icon, absence_note, absence_state, dynamic, elapsed, error_state,
+    evict_button, figure, icon, keyed_rows, latest, level_mark, loading_state, lower_bound_sign,
+    path_text, release_membership, section, session_expiry, show_more, text_of,
 };
 use crate::format::{Level, format_duration, format_number, identity_name, or_unknown};
 use crate::pages::list::detail_head;
@@ -22,8 +22,8 @@ const INITIAL_ZNODES: usize = 20;
 pub(crate) fn session_page(id: String) -> AnyView {
     let router = expect_context::<Router>();
     let Ok(session_id) = id.parse::<SessionId>() else {
-        return view! { <section class="page">{error_state("Session not found", text::INVALID_SESSION_ID_BODY)}</section> }
-            .into_any();
+        let error = error_state("Session not found", text::INVALID_SESSION_ID_BODY);
+        return view! { <section class="page">{error}</section> }.into_any();
     };
 
     let view = use_view(move || View::Session {
@@ -34,12 +34,14 @@ pub(crate) fn session_page(id: String) -> AnyView {
     let waits = view.select(|detail: &SessionDetail| detail.waits.clone());
     let own_znodes = view.select(|detail: &SessionDetail| detail.ephemerals.clone());
     let sources = view.select(|detail: &SessionDetail| detail.sources.clone());
-    let state = Memo::new(move |_| (view.is_ready(), session.with(Option::is_some)));
+    let state = DetailState::follow(view, session);
 
     let body = move || match state.get() {
-        (false, _) => loading_state(view, 8),
-        (true, false) => absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY),
-        (true, true) => view! {
+        DetailState::Loading => loading_state(view, 8),
+        DetailState::Missing => {
+            absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY)
+        }
+        DetailState::Found => view! {
             {session_figures(session)}
             {membership_section("Held locks", "No locks held.", holds, Some(session_id))}
             {membership_section("Waiting for", "Not waiting for any lock.", waits, None)}
@@ -47,6 +49,9 @@ pub(crate) fn session_page(id: String) -> AnyView {
         }
         .into_any(),
     };
+
+    let sources =
+        move || (state.get() != DetailState::Loading).then(|| data_sources(&sources.read()));
 
     // Not on the Waits page itself.
     let waits_link = move || {
@@ -72,7 +77,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
             {detail_head(title, dynamic(waits_link), dynamic(facts))}
             <div class="body session-body">
                 {dynamic(body)}
-                {section("Data source", (), dynamic(move || state.get().0.then(|| data_sources(&sources.read()))))}
+                {section("Data source", (), dynamic(sources))}
             </div>
         </section>
     }
@@ -122,12 +127,15 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
             .map(|session| session.since)
     };
 
+    let blocked_total = |session: &Session| format_number(u64::from(session.blocked_total));
+    let ephemerals = |session: &Session| format_number(u64::from(session.ephemerals));
+
     view! {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
             {figure("Timeout", None, text_of(session, timeout))}
-            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, |session| format_number(u64::from(session.blocked_total))))}
-            {figure("Ephemerals", None, text_of(session, |session| format_number(u64::from(session.ephemerals))))}
+            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, blocked_total))}
+            {figure("Ephemerals", None, text_of(session, ephemerals))}
             {figure("Oldest znode", None, elapsed(oldest))}
         </dl>
     }
@@ -175,7 +183,15 @@ fn membership_section(
                 .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };
 
+        let has_no_stat = move || {
+            let membership = membership.read();
+            membership
+                .as_ref()
+                .is_some_and(|membership| !membership.member.has_stat())
+        };
+
         let button = holding.then(|| release_membership(membership));
+
         view! {
             <li class="line" data-row="" tabindex="0" data-testid=if holding { "session-holds" } else { "session-waits" } data-path=lock.clone()>
                 <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
@@ -184,7 +200,7 @@ fn membership_section(
                 {dynamic(blocked)}
                 <span class="queued soft">
                     {if holding { "queued" } else { "waiting for" }} " "
-                    {lower_bound_sign(move || membership.read().as_ref().is_some_and(|membership| !membership.member.has_stat()))}
+                    {lower_bound_sign(has_no_stat)}
                     {elapsed(move || membership.read().as_ref().map(|membership| membership.member.created))}
                     {holding.then_some(" ago")}
                 </span>
@@ -214,17 +230,16 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
             .map_or(0, |session| session.ephemerals as usize)
     };
 
-    let shown = move || {
-        let limit = if all.get() {
-            usize::MAX
-        } else {
-            INITIAL_ZNODES
-        };
+    let limit = move || match all.get() {
+        true => usize::MAX,
+        false => INITIAL_ZNODES,
+    };
 
+    let shown = move || {
         own_znodes
             .read()
             .iter()
-            .take(limit)
+            .take(limit())
             .map(ToString::to_string)
             .collect::<Vec<_>>()
     };
@@ -237,12 +252,7 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
 
     let rest = move || {
         let loaded = own_znodes.read().len();
-        let shown = loaded.min(if all.get() {
-            usize::MAX
-        } else {
-            INITIAL_ZNODES
-        });
-        let rest = count().saturating_sub(shown);
+        let rest = count().saturating_sub(loaded.min(limit()));
         let can_show = !all.get() && loaded > INITIAL_ZNODES;
         (rest > 0).then(|| view! { <p class="footnote">{show_more(rest, all, can_show)}</p> })
     };

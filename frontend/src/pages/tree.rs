@@ -99,25 +99,16 @@ pub(crate) fn Tree() -> impl IntoView {
     });
 
     reveal_selected(tree, handle);
-    Effect::new(move || {
-        // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
-        if tree
-            .focus
-            .read()
-            .as_ref()
-            .is_some_and(|path| directories.expects(path))
-        {
-            return;
-        }
-
-        for (path, visible) in rows.read().visible_children(handle.range.get()) {
-            untrack(|| directories.follow(&path, &visible));
-        }
-    });
+    load_visible_rows(tree, handle);
 
     let cluster = expect_context::<ClusterState>();
     let ready =
         Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
+
+    let list = move || match ready.get() {
+        true => untrack(|| row_list(tree, handle)),
+        false => loading_state_of(move || directories.refusal(), 10),
+    };
 
     let panel = move || match selected.get() {
         Some(path) => {
@@ -141,7 +132,7 @@ pub(crate) fn Tree() -> impl IntoView {
             <section class="page" aria-label="Tree">
                 {head(dialogs, filtered)}
                 {dynamic(move || listing_note(directories, &listing.read()))}
-                {dynamic(move || if ready.get() { untrack(|| row_list(tree, handle)) } else { loading_state_of(move || directories.refusal(), 10) })}
+                {dynamic(list)}
             </section>
             <section class="page scrolls" aria-label="Znode">{dynamic(panel)}</section>
         </div>
@@ -282,6 +273,28 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
                 let _ = focus.try_set(None);
             }
         });
+    });
+}
+
+fn load_visible_rows(tree: TreeState, handle: ListHandle) {
+    let TreeState {
+        directories, rows, ..
+    } = tree;
+
+    Effect::new(move || {
+        // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
+        if tree
+            .focus
+            .read()
+            .as_ref()
+            .is_some_and(|path| directories.expects(path))
+        {
+            return;
+        }
+
+        for (path, visible) in rows.read().visible_children(handle.range.get()) {
+            untrack(|| directories.follow(&path, &visible));
+        }
     });
 }
 

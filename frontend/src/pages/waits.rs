@@ -5,7 +5,8 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
-    Icon, ListHandle, absence_state, dynamic, elapsed, latest, loading_state, path_text, rows_box,
+    Icon, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state, path_text,
+    rows_box,
 };
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
@@ -25,7 +26,7 @@ pub(crate) fn Waits() -> impl IntoView {
     let deadlocks = Memo::new(move |_| waits.read().deadlocks.clone());
     let count = Memo::new(move |_| waits.read().sessions.len());
     let omitted = Memo::new(move |_| waits.read().left_out);
-    let state = Memo::new(move |_| (view.is_ready(), count.get() == 0));
+    let state = Memo::new(move |_| ListState::of(view, count.get()));
 
     let omitted_note = move || {
         let count = omitted.get();
@@ -33,9 +34,11 @@ pub(crate) fn Waits() -> impl IntoView {
     };
 
     let body = move || match state.get() {
-        (false, _) => loading_state(view, 10),
-        (true, true) => absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY),
-        (true, false) => view! {
+        ListState::Loading => loading_state(view, 10),
+        ListState::Empty | ListState::NoMatch => {
+            absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY)
+        }
+        ListState::Rows => view! {
             {deadlock_list(deadlocks, false)}
             {graph::wait_graph_view(waits, selected)}
             {dynamic(omitted_note)}
@@ -46,7 +49,7 @@ pub(crate) fn Waits() -> impl IntoView {
 
     let facts = move || {
         let edges = waits.read().edges.len() as u64;
-        (state.get() == (true, false)).then(|| {
+        (state.get() == ListState::Rows).then(|| {
             view! {
                 <span>{text::many(count.get() as u64, "session", "sessions")}</span>
                 <span>{text::many(edges, "wait", "waits")}</span>
@@ -128,7 +131,13 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
         move || session_cell(session, identity.get().as_deref())
     };
 
+    let blocker_marker = move || match edge.read().as_ref() {
+        Some(edge) if edge.held => "marker holds",
+        _ => "marker waits",
+    };
+
     let select = move || router.set_query("session", &waiter.to_string());
+
     view! {
         <div
             {..row_attributes("wait-row", index, select)}
@@ -142,7 +151,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
                 <span class="only-narrow quiet">
                     <span aria-hidden="true">"→"</span> <span class="hidden-label">"Waits for"</span>
                 </span>
-                <span class=move || if edge.read().as_ref().is_some_and(|edge| edge.held) { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
+                <span class=blocker_marker aria-hidden="true"></span>
                 " " {dynamic(name(blocker))}
             </span>
             <span class="c-path mono" role="gridcell">

@@ -34,8 +34,13 @@ const AXIS_LABELS: i64 = 7;
 const LOAD_DELAY: Duration = Duration::from_millis(150);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether the contenders are in a table.
-static FORMS: [UrlOption<bool>; 2] = [(false, "", "Chart"), (true, "table", "Table")];
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Chart,
+    Table,
+}
+
+static FORMS: [UrlOption<Form>; 2] = [(Form::Chart, "", "Chart"), (Form::Table, "table", "Table")];
 
 const COLUMNS: &[Column<Row<RecordedContender>>] = &[
     Column::new("c-who fill", "Client", |contender| {
@@ -231,15 +236,14 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
 
     // Keep the chart while other data arrives, because it has the focus.
-    let content = Memo::new(move |_| {
-        let is_empty = state.with(|timeline, _| timeline.contenders.is_empty());
-        match (is_empty, router.option("as", &FORMS)) {
-            (None, _) => state.error().map_or(Content::Loading, Content::Failed),
-            (Some(_), false) => Content::Chart,
-            (Some(false), true) => Content::Table,
-            (Some(true), true) => Content::EmptyTable,
-        }
-    });
+    let content = Memo::new(
+        move |_| match state.with(|timeline, _| timeline.contenders.len()) {
+            None => state.error().map_or(Content::Loading, Content::Failed),
+            Some(_) if router.option("as", &FORMS) == Form::Chart => Content::Chart,
+            Some(0) => Content::EmptyTable,
+            Some(_) => Content::Table,
+        },
+    );
 
     let body = move || match content.get() {
         Content::Loading => skeleton(8),
@@ -560,6 +564,7 @@ fn durations(timeline: &LockTimeline) -> AnyView {
         ("Hand-over", durations.hand_over),
     ];
     let rows = rows.into_iter().filter_map(row).collect_view();
+
     let end = |gap: Option<Timestamp>| gap.unwrap_or(timeline.to).min(timeline.to);
     let missing: u64 = timeline
         .gaps
@@ -577,12 +582,15 @@ fn durations(timeline: &LockTimeline) -> AnyView {
         view! { <p class="quiet footnote">{clients} " not in the chart. Zoom in to see them."</p> }
     });
 
+    let title = |title: &'static str| view! { <th scope="col" class="right">{title}</th> };
+    let titles = ["p50", "p95", "p99", "Longest"].map(title);
+
     view! {
         <table class="durations" data-testid="durations">
             <thead>
                 <tr>
                     <th scope="col">{text::many(durations.acquisitions, "acquisition", "acquisitions")} {missing}</th>
-                    {["p50", "p95", "p99", "Longest"].map(|title| view! { <th scope="col" class="right">{title}</th> }).into_iter().collect_view()}
+                    {titles.into_iter().collect_view()}
                 </tr>
             </thead>
             <tbody>{rows}</tbody>

@@ -183,51 +183,8 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         .zip(&entries)
         .map(|(key, entry)| EntryFields::new(key, entry));
     let rows = RwSignal::new(fields.collect::<Vec<_>>());
+    let acl = Memo::new(move |_| checked_acl(&rows.read()).map_err(str::to_owned));
 
-    let acl = move || {
-        let acl = rows
-            .read()
-            .iter()
-            .map(|row| row.entry())
-            .collect::<Result<Vec<_>, _>>()?;
-        let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
-
-        if has_admin {
-            Ok(acl)
-        } else {
-            Err(text::ACL_WITHOUT_ADMIN)
-        }
-    };
-
-    let acl = Memo::new(move |_| acl().map_err(str::to_owned));
-    let add = move |_| {
-        let entry = AclEntry {
-            scheme: "digest".to_owned(),
-            id: String::new(),
-            permissions: 1,
-        };
-        rows.update(|rows| {
-            let key = rows.last().map_or(0, |row| row.key + 1);
-            rows.push(EntryFields::new(key, &entry));
-        });
-        focus_last_entry();
-    };
-
-    let row = move |key: u32, _| {
-        let fields = rows
-            .read_untracked()
-            .iter()
-            .find(|row| row.key == key)
-            .copied()?;
-
-        let remove = move || {
-            rows.update(|rows| rows.retain(|row| row.key != key));
-            focus_last_entry();
-        };
-        Some(entry_row(fields, remove))
-    };
-
-    let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
     let includes_tree = RwSignal::new(false);
     let path = znode.path.to_string();
     let scope = scope_choice(znode.path.clone(), includes_tree);
@@ -237,9 +194,10 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
             return;
         };
 
-        let (znode, target, includes_tree) =
-            (znode.clone(), znode.target(), includes_tree.get_untracked());
-        if includes_tree {
+        let znode = znode.clone();
+        let target = znode.target();
+
+        if includes_tree.get_untracked() {
             let action = BulkAction::SetAcl {
                 acl_version: version,
                 acl,
@@ -264,14 +222,53 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         }
     };
 
-    let content = view! {
+    let content = view! { {entry_list(rows)} {scope} };
+    input_dialog("Edit access", "acl", path, acl, review, close, content)
+}
+
+/// Fails if a field is empty, or if nobody could change the ACL again. Reactive.
+fn checked_acl(rows: &[EntryFields]) -> Result<Vec<AclEntry>, &'static str> {
+    let acl = rows
+        .iter()
+        .map(|row| row.entry())
+        .collect::<Result<Vec<_>, _>>()?;
+    let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
+
+    has_admin.then_some(acl).ok_or(text::ACL_WITHOUT_ADMIN)
+}
+
+fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
+    let add = move |_| {
+        let entry = AclEntry {
+            scheme: "digest".to_owned(),
+            id: String::new(),
+            permissions: 1,
+        };
+
+        rows.update(|rows| {
+            let key = rows.last().map_or(0, |row| row.key + 1);
+            rows.push(EntryFields::new(key, &entry));
+        });
+        focus_last_entry();
+    };
+
+    let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
+    let row = move |key: u32, _| {
+        let fields = *rows.read_untracked().iter().find(|row| row.key == key)?;
+
+        let remove = move || {
+            rows.update(|rows| rows.retain(|row| row.key != key));
+            focus_last_entry();
+        };
+        Some(entry_row(fields, remove))
+    };
+
+    view! {
         <div class="acl-entries">{keyed_rows(keys, row)}</div>
         <div>
             <button type="button" class="button small" data-testid="acl-add" on:click=add>"Add entry"</button>
         </div>
-        {scope}
-    };
-    input_dialog("Edit access", "acl", path, acl, review, close, content)
+    }
 }
 
 /// Selects the znode alone or its whole subtree. Hidden if it has no children.

@@ -167,7 +167,7 @@ impl Editor {
     fn review(self, reviews: Reviews) {
         let current = self.current.read_untracked();
         let result = self.result.read_untracked();
-        let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else {
+        let Some((node, data)) = current.as_ref().zip(result.as_ref().ok()) else {
             return;
         };
 

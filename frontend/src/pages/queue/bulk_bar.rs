@@ -34,10 +34,14 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     let selection = context.selection;
     let filtered = Memo::new(move |_| !filter_text(router).is_empty());
 
-    let label = move || match (selection.is_all_selected(), filtered.get()) {
-        (true, true) => "All matching items selected".to_owned(),
-        (true, false) => "All items selected".to_owned(),
-        (false, _) => format!("{} selected", format_number(selection.count() as u64)),
+    let label = move || {
+        if !selection.is_all_selected() {
+            format!("{} selected", format_number(selection.count() as u64))
+        } else if filtered.get() {
+            "All matching items selected".to_owned()
+        } else {
+            "All items selected".to_owned()
+        }
     };
 
     let has_selection = Memo::new(move |_| selection.is_all_selected() || selection.count() > 0);

@@ -20,35 +20,17 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let lifetime = RwSignal::new("1h".to_owned());
     let shown_path = parent.clone();
 
-    let request = move || {
-        let name = name.read();
-        if name.trim().is_empty() {
-            return Err("Enter a name.".to_owned());
-        }
-
-        let path = ZnodePath::parse(&join_path(&parent, name.trim()))
-            .map_err(|error| error.to_string())?;
-        let mode = match mode.get() {
-            CreateMode::Ttl(_) => {
-                let lifetime =
-                    parse_duration(&lifetime.read()).filter(|ms| *ms <= CreateMode::MAX_TTL_MS);
-                CreateMode::Ttl(
-                    lifetime.ok_or("Enter a time to live, for example 30m, 12h or 7d.")?,
-                )
-            }
-            mode => mode,
-        };
-
+    let request = Memo::new(move |_| {
         Ok(Create {
-            path,
-            data: Bytes(data.read().clone().into_bytes()),
-            mode,
+            path: new_path(&parent, &name.read())?,
+            data: Bytes(data.get().into_bytes()),
+            mode: with_lifetime(mode.get(), &lifetime.read())?,
         })
-    };
+    });
 
-    let request = Memo::new(move |_| request());
     let review =
         move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
+
     let field = NodeRef::<Input>::new();
     focus_field_on_mount(field);
 
@@ -58,15 +40,6 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         (CreateMode::Container, "Container"),
         (CreateMode::Ttl(0), "TTL"),
     ];
-
-    let explanation = move || match mode.get() {
-        CreateMode::Persistent => "It exists until it is deleted.",
-        CreateMode::Sequential => "ZooKeeper appends a number to its name.",
-        CreateMode::Container => "ZooKeeper deletes it after its last child.",
-        CreateMode::Ttl(_) => {
-            "ZooKeeper deletes it if it has no children and has not changed for this time."
-        }
-    };
 
     let lifetime_field = move || {
         matches!(mode.get(), CreateMode::Ttl(_)).then(|| {
@@ -94,7 +67,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             />
         </label>
         {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
-        <p class="soft">{dynamic(explanation)}</p>
+        <p class="soft">{dynamic(move || explanation(mode.get()))}</p>
         {dynamic(lifetime_field)}
         <label>
             <span>"Data"</span>
@@ -111,4 +84,35 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         close,
         content,
     )
+}
+
+fn new_path(parent: &str, name: &str) -> Result<ZnodePath, String> {
+    let name = name.trim();
+    if name.is_empty() {
+        return Err("Enter a name.".to_owned());
+    }
+
+    ZnodePath::parse(&join_path(parent, name)).map_err(|error| error.to_string())
+}
+
+fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String> {
+    if !matches!(mode, CreateMode::Ttl(_)) {
+        return Ok(mode);
+    }
+
+    parse_duration(lifetime)
+        .filter(|millis| *millis <= CreateMode::MAX_TTL_MS)
+        .map(CreateMode::Ttl)
+        .ok_or_else(|| "Enter a time to live, for example 30m, 12h or 7d.".to_owned())
+}
+
+fn explanation(mode: CreateMode) -> &'static str {
+    match mode {
+        CreateMode::Persistent => "It exists until it is deleted.",
+        CreateMode::Sequential => "ZooKeeper appends a number to its name.",
+        CreateMode::Container => "ZooKeeper deletes it after its last child.",
+        CreateMode::Ttl(_) => {
+            "ZooKeeper deletes it if it has no children and has not changed for this time."
+        }
+    }
 }

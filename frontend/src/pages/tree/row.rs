@@ -13,16 +13,82 @@ use crate::lists::{ancestors, parent_path};
 use crate::router::{Page, Router};
 use crate::text;
 
+#[derive(Clone, Copy)]
+struct TreeRow {
+    router: Router,
+    tree: TreeState,
+    path: StoredValue<String>,
+    is_open: Memo<bool>,
+    has_children: Memo<bool>,
+}
+
+impl TreeRow {
+    fn new(tree: TreeState, path: StoredValue<String>, child: Memo<Option<Child>>) -> Self {
+        let is_root = *path.read_value() == "/";
+        let is_open = Memo::new(move |_| tree.directories.is_open(&path.read_value()));
+
+        let has_children = Memo::new(move |_| {
+            let is_parent = |child: &Child| child.num_children > 0;
+            is_root || is_open.get() || child.read().as_ref().is_some_and(is_parent)
+        });
+
+        Self {
+            router: expect_context(),
+            tree,
+            path,
+            is_open,
+            has_children,
+        }
+    }
+
+    fn toggle(self) {
+        let path = self.path.get_value();
+
+        if self.is_open.get_untracked() {
+            self.tree.directories.close(&path);
+        } else {
+            self.tree.directories.load(&path, 0, None);
+        }
+    }
+
+    fn choose(self) {
+        self.router
+            .open_beside(Page::Tree(Some(self.path.get_value())));
+    }
+
+    fn open_menu(self) {
+        let path = self.path.get_value();
+
+        // The focus returns to the row.
+        focus_row(&path);
+        self.tree.dialogs.set(Some(TreeDialog::Menu(path)));
+    }
+
+    fn handle_key(self, event: &web_sys::KeyboardEvent) {
+        let is_open = self.is_open.get_untracked();
+        let parent = || parent_path(&self.path.read_value()).map(str::to_owned);
+
+        match event.key().as_str() {
+            "ArrowDown" => focus_beside(event, true),
+            "ArrowUp" => focus_beside(event, false),
+            "ArrowRight" if is_open => focus_beside(event, true),
+            "ArrowRight" if self.has_children.get_untracked() => self.toggle(),
+            "ArrowLeft" if is_open => self.toggle(),
+            "ArrowLeft" => self.tree.focus.set(parent()),
+            "Home" => self.tree.focus.set(Some("/".to_owned())),
+            "Enter" | " " => self.choose(),
+            "ContextMenu" => self.open_menu(),
+            "F10" if event.shift_key() => self.open_menu(),
+            _ => return,
+        }
+
+        event.prevent_default();
+        event.stop_propagation();
+    }
+}
+
 /// `index` is its position in the list.
 pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> AnyView {
-    let router = expect_context::<Router>();
-    let TreeState {
-        directories,
-        selected,
-        dialogs,
-        ..
-    } = tree;
-
     let path = StoredValue::new(key.clone());
     let tabindex = move || {
         if *tree.tab_stop.read() == *path.read_value() {
@@ -55,18 +121,15 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             .unwrap_or_default()
     });
 
-    let child = latest(move || directories.child(&path.read_value()));
-    let is_open = Memo::new(move |_| directories.is_open(&path.read_value()));
-    let has_children = Memo::new(move |_| {
-        depth == 0
-            || is_open.get()
-            || child
-                .read()
-                .as_ref()
-                .is_some_and(|child| child.num_children > 0)
-    });
+    let child = latest(move || tree.directories.child(&path.read_value()));
+    let row = TreeRow::new(tree, path, child);
+    let TreeRow {
+        is_open,
+        has_children,
+        ..
+    } = row;
+    let is_chosen = Memo::new(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
 
-    let is_chosen = Memo::new(move |_| selected.read().as_ref() == Some(&*path.read_value()));
     // The sizes of directories change constantly.
     let own_state = Memo::new(move |_| {
         child
@@ -74,52 +137,12 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             .as_ref()
             .map(|child| (child.czxid, child.version, child.num_children))
     });
-
     let highlight = highlight_class(move || own_state.track());
-
-    let toggle = move || {
-        let path = path.get_value();
-        if is_open.get_untracked() {
-            directories.close(&path)
-        } else {
-            directories.load(&path, 0, None)
-        }
-    };
-
-    let choose = move || router.open_beside(Page::Tree(Some(path.get_value())));
-    let open_menu = move || {
-        // The focus returns to the row.
-        focus_row(&path.read_value());
-        dialogs.set(Some(TreeDialog::Menu(path.get_value())));
-    };
-
-    let handle_key = move |event: web_sys::KeyboardEvent| {
-        let is_expanded = is_open.get_untracked();
-        let can_expand = has_children.get_untracked();
-        match event.key().as_str() {
-            "ArrowDown" => focus_beside(&event, true),
-            "ArrowUp" => focus_beside(&event, false),
-            "ArrowRight" if !is_expanded && can_expand => toggle(),
-            "ArrowRight" if is_expanded => focus_beside(&event, true),
-            "ArrowLeft" if is_expanded => toggle(),
-            "ArrowLeft" => tree
-                .focus
-                .set(parent_path(&path.read_value()).map(str::to_owned)),
-            "Home" => tree.focus.set(Some("/".to_owned())),
-            "Enter" | " " => choose(),
-            "ContextMenu" => open_menu(),
-            "F10" if event.shift_key() => open_menu(),
-            _ => return,
-        }
-        event.prevent_default();
-
-        event.stop_propagation();
-    };
 
     let press_arrow = move |event: web_sys::MouseEvent| {
         if has_children.get_untracked() {
             event.stop_propagation();
-            toggle();
+            row.toggle();
         }
     };
 
@@ -137,8 +160,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             aria-posinset=move || position.get().0.to_string()
             aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
             aria-selected=move || is_chosen.get().to_string()
-            on:click=move |_| choose()
-            on:keydown=handle_key
+            on:click=move |_| row.choose()
+            on:keydown=move |event| row.handle_key(&event)
         >
             <span class="indent" style:width=format!("{}px", depth * 18)></span>
             <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
@@ -148,7 +171,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             {dynamic(move || child.read().as_ref().map(chips))}
             <span class="spacer"></span>
             {dynamic(move || child.read().as_ref().map(sizes))}
-            {menu_button("-1", open_menu)}
+            {menu_button("-1", move || row.open_menu())}
         </div>
     }
     .into_any()
