@@ -169,10 +169,11 @@ impl Route {
             .strip_prefix(&site_url("/"))?
             .trim_matches('/')
             .split('/');
-        let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else {
+        if segments.next()? != "c" {
             return None;
-        };
+        }
 
+        let cluster = segments.next()?;
         let segment = segments.next().unwrap_or("overview");
         if cluster.is_empty() || segments.next().is_some() {
             return None;
@@ -269,12 +270,14 @@ impl Route {
     /// Sets a query parameter, or removes it if the value is empty.
     pub fn with(mut self, key: &str, value: &str) -> Self {
         let at = self.query.iter().position(|(known, _)| known == key);
-        match (at, value.is_empty()) {
-            (Some(at), true) => drop(self.query.remove(at)),
-            (Some(at), false) => value.clone_into(&mut self.query[at].1),
-            (None, true) => {}
-            (None, false) => self.query.push((key.to_owned(), value.to_owned())),
+
+        match at {
+            Some(at) if value.is_empty() => drop(self.query.remove(at)),
+            Some(at) => value.clone_into(&mut self.query[at].1),
+            None if value.is_empty() => {}
+            None => self.query.push((key.to_owned(), value.to_owned())),
         }
+
         self
     }
 }

@@ -280,7 +280,9 @@ pub(crate) fn remedy_button(
     };
 
     let target_path = move || target().map(|target| target.path);
-    let (lock, path) = (lock.clone(), lock.clone());
+    let path = lock.clone();
+    let lock = lock.clone();
+
     let review = move |reviews: Reviews| {
         let Some(target) = untrack(target) else {
             return;

@@ -150,13 +150,21 @@ fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
 
 /// Reports changed line endings, which the diff cannot show.
 fn line_end_note(before: &str, after: &str) -> Option<&'static str> {
-    let ends = |text: &str| (text.contains("\r\n"), text.ends_with('\n'));
-    match (ends(before), ends(after)) {
-        _ if before.is_empty() || after.is_empty() => None,
-        ((false, _), (true, _)) => Some("Line ends change from LF to CRLF."),
-        ((true, _), (false, _)) => Some("Line ends change from CRLF to LF."),
-        ((_, false), (_, true)) => Some("A line break is added at the end."),
-        ((_, true), (_, false)) => Some("The line break at the end is removed."),
-        _ => None,
+    if before.is_empty() || after.is_empty() {
+        return None;
     }
+
+    let has_crlf = after.contains("\r\n");
+    if has_crlf != before.contains("\r\n") {
+        return Some(match has_crlf {
+            true => "Line ends change from LF to CRLF.",
+            false => "Line ends change from CRLF to LF.",
+        });
+    }
+
+    let has_final_break = after.ends_with('\n');
+    (has_final_break != before.ends_with('\n')).then_some(match has_final_break {
+        true => "A line break is added at the end.",
+        false => "The line break at the end is removed.",
+    })
 }

@@ -97,12 +97,16 @@ impl MergeRegion {
     }
 
     fn changed_by(&self) -> ChangedBy {
-        match (self.yours != self.original, self.theirs != self.original) {
-            (false, false) => ChangedBy::Nobody,
-            (true, false) => ChangedBy::You,
-            (false, true) => ChangedBy::Them,
-            (true, true) if self.yours == self.theirs => ChangedBy::BothAlike,
-            (true, true) => ChangedBy::BothDifferently,
+        if self.theirs == self.original && self.yours == self.original {
+            ChangedBy::Nobody
+        } else if self.theirs == self.original {
+            ChangedBy::You
+        } else if self.yours == self.original {
+            ChangedBy::Them
+        } else if self.yours == self.theirs {
+            ChangedBy::BothAlike
+        } else {
+            ChangedBy::BothDifferently
         }
     }
 }

@@ -218,11 +218,12 @@ fn current_route() -> Option<Route> {
 /// Opens the sign-in page, which returns to the current page. Reloading the document removes all data from memory.
 pub(crate) fn redirect_to_sign_in() {
     let location = window().location();
-    let (Ok(path), Ok(search)) = (location.pathname(), location.search()) else {
+    let Ok(path) = location.pathname() else {
         return;
     };
+
     if path != site_url(SIGN_IN_PATH) {
-        let back = Route::parse(&path, &search).map(|route| route.href());
+        let back = current_route().map(|route| route.href());
         let _ = location.replace(&sign_in_url(back.as_deref()));
     }
 }

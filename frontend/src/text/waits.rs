@@ -81,11 +81,15 @@ pub fn deadlock_members(names: &[String]) -> String {
 }
 
 pub fn edge(edge: &WaitEdge) -> &'static str {
-    match (edge.held, edge.any) {
-        (true, false) => "holds the lock",
-        (true, true) => "one of several holders",
-        (false, false) => "ahead in line",
-        (false, true) => "one of several ahead in line",
+    match edge {
+        WaitEdge {
+            held: true,
+            any: false,
+            ..
+        } => "holds the lock",
+        WaitEdge { held: true, .. } => "one of several holders",
+        WaitEdge { any: false, .. } => "ahead in line",
+        WaitEdge { .. } => "one of several ahead in line",
     }
 }
 

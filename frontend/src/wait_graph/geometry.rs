@@ -129,10 +129,9 @@ impl PanZoom {
     pub fn revealing(self, cell: Cell, window: (f64, f64)) -> Self {
         let (x, y) = node_position(cell);
         let shift = |start: f64, size: f64, offset: f64, window: f64| {
-            let (start, end) = (
-                start * self.scale + offset - MARGIN,
-                (start + size) * self.scale + offset + MARGIN,
-            );
+            let end = (start + size) * self.scale + offset + MARGIN;
+            let start = start * self.scale + offset - MARGIN;
+
             if start < 0.0 {
                 -start
             } else if end > window {
