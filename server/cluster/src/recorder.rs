@@ -6,7 +6,6 @@
 mod contention;
 mod file;
 mod incidents;
-mod masks;
 mod monitor;
 mod periods;
 mod reader;

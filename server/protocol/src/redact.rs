@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 
 use crate::action::{CreateMode, ReturnPosition};
-use crate::{LockKind, LockMode, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid};
+use crate::{
+    LockKind, LockMode, PathPattern, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+};
 
 /// The znodes that a user, or a receiver of alerts, may see.
 pub trait Reader {
@@ -15,6 +17,24 @@ pub trait Reader {
 
     /// Whether the reader may see the data of the znode. False for a hidden znode.
     fn can_see_data(&self, path: &ZnodePath) -> bool;
+}
+
+/// The disk as a reader: it sees every znode, but not the data of those that match a pattern.
+#[derive(Debug, Default)]
+pub struct Masks(pub Vec<PathPattern>);
+
+impl Reader for Masks {
+    fn is_unrestricted(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn can_see(&self, _: &ZnodePath) -> bool {
+        true
+    }
+
+    fn can_see_data(&self, path: &ZnodePath) -> bool {
+        !self.0.iter().any(|pattern| pattern.covers(path))
+    }
 }
 
 /// A value that can remove its hidden paths and masked data. Redacting twice changes nothing more.

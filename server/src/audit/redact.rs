@@ -2,11 +2,10 @@
 
 use zooscope_protocol::action::{Batch, Create, ExpectedZnode, Put, SetData};
 use zooscope_protocol::api::AuditSnapshot;
-use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{AclEntry, Action, Bytes, Plan, Step, ZnodePath};
 
 use super::store::ZnodeSnapshot;
-use crate::auth::Visibility;
 use crate::auth::permission::plan_paths;
 use crate::config::Audit;
 
@@ -128,7 +127,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         }
     }
 
-    let reader = Visibility::masking(config.masks.clone());
+    let reader = Masks(config.masks.clone());
     guards.redact(&reader);
     warnings.redact(&reader);
     effects.redact(&reader);

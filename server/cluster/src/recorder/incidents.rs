@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::redact::{Masks, Reader};
 use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath};
 use zooscope_system::clock::ClockReading;
 
-use super::masks::Masks;
 use super::summary::KEEP_MS;
 
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.

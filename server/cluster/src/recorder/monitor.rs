@@ -10,6 +10,7 @@ use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::ContentionMap;
+use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
     ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath,
 };
@@ -19,7 +20,6 @@ use zooscope_system::retention::RetentionClock;
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
-use super::masks::Masks;
 use super::summary::SummaryDatabase;
 use crate::mirror::Mirror;
 use crate::options::Options;
