@@ -398,10 +398,9 @@ impl ActionContext {
                 ..result
             },
             Some("refused") => {
-                let mut refusal =
-                    Refusal::new(RefusalCode::Unreachable, last.detail.unwrap_or_default());
-                self.visible_revision()
-                    .redact_text(None, &mut refusal.detail);
+                let mut detail = last.detail.unwrap_or_default();
+                self.visible_revision().redact_text(None, &mut detail);
+                let refusal = Refusal::new(RefusalCode::Unreachable, detail);
 
                 ExecutionResult {
                     outcome: Outcome::Refused,

@@ -315,12 +315,10 @@ impl AuditLog {
         path: Option<&ZnodePath>,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        if let Err(Refusal {
-            code: RefusalCode::Forbidden,
-            detail,
-        }) = &result
+        if let Err(refusal) = &result
+            && refusal.code == RefusalCode::Forbidden
         {
-            self.record_denial(principal, kind, cluster, path, detail.clone())
+            self.record_denial(principal, kind, cluster, path, refusal.to_string())
                 .await;
         }
 

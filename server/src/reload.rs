@@ -60,7 +60,7 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         .audit
         .record_event_intent(author, "configuration", detail)
         .await;
-    let entry = entry.map_err(|refusal| refusal.detail)?;
+    let entry = entry.map_err(|refusal| refusal.to_string())?;
 
     let ended_sessions = app
         .authenticator

@@ -240,7 +240,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
         .refusal
         .unwrap();
     assert!(
-        refused.detail.contains("extendedTypesEnabled"),
+        refused.to_string().contains("extendedTypesEnabled"),
         "{refused:?}"
     );
 

@@ -210,7 +210,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
         executed
             .refusal
             .unwrap()
-            .detail
+            .to_string()
             .contains("needs READ permission for `/lock/")
     );
     assert_eq!(app.list_children("/lock").await.unwrap().len(), 1);

@@ -202,7 +202,7 @@ async fn full_quota_allows_a_release_and_is_named_otherwise() {
     assert_eq!(refusal.code, RefusalCode::QuotaExceeded);
 
     assert!(
-        refusal.detail.contains("/queue/") && refusal.detail.contains("quota"),
+        refusal.to_string().contains("/queue/") && refusal.to_string().contains("quota"),
         "{refusal:?}"
     );
 }
@@ -314,7 +314,7 @@ async fn throttled_action_keeps_its_session_and_retries() {
     throttler.drops.store(u32::MAX, Ordering::SeqCst);
     let refusal = refusal(&console, &release).await;
     assert_eq!(refusal.code, RefusalCode::Overloaded);
-    assert!(refusal.detail.contains("overloaded"), "{refusal:?}");
+    assert!(refusal.to_string().contains("overloaded"), "{refusal:?}");
 
     throttler.drops.store(2, Ordering::SeqCst);
     console.execute_action(&release).await;

@@ -143,7 +143,7 @@ async fn actions_work_on_3_4_within_its_limits() {
     for mode in [CreateMode::Container, CreateMode::Ttl(60_000)] {
         let refusal = refusal(&console, &create("/special", mode)).await;
         assert!(
-            refusal.code == RefusalCode::NotAllowed && refusal.detail.contains("3.5"),
+            refusal.code == RefusalCode::NotAllowed && refusal.to_string().contains("3.5"),
             "{refusal:?}"
         );
     }

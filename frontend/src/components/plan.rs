@@ -140,7 +140,7 @@ pub(crate) fn result_panel(
     };
 
     let body = match (&result.refusal, result.outcome) {
-        (Some(refusal), _) => Some(refusal.detail.clone()),
+        (Some(refusal), _) => Some(refusal.to_string()),
         (None, Outcome::Unknown) => Some(text::OUTCOME_UNKNOWN_BODY.to_owned()),
         (None, _) => None,
     };

@@ -302,7 +302,9 @@ impl Reviews {
                 }
                 Outcome::Refused => (
                     unchanged,
-                    refusal.map(|refusal| refusal.detail).unwrap_or_default(),
+                    refusal
+                        .map(|refusal| refusal.to_string())
+                        .unwrap_or_default(),
                 ),
                 Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),
             },

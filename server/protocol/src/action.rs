@@ -2,7 +2,7 @@
 
 mod items;
 mod plan;
-mod refusal;
+pub mod refusal;
 mod znodes;
 
 use serde::{Deserialize, Serialize};

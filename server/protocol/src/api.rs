@@ -65,6 +65,9 @@ pub struct Problem {
     pub detail: String,
     /// The reason, for programs.
     pub code: RefusalCode,
+    /// The exact reason, with typed fields.
+    #[cfg(feature = "facts")]
+    pub fact: Option<Box<crate::action::refusal::Reason>>,
     /// The new plan, if the plan has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<Box<Plan>>,

@@ -71,6 +71,10 @@ pub enum ServerFrame {
         code: RefusalCode,
         /// The reason, for people.
         detail: String,
+        /// The exact reason, with typed fields. Only in JSON.
+        #[cfg(feature = "facts")]
+        #[serde(default, with = "crate::action::refusal::json_only")]
+        fact: Option<Box<crate::action::refusal::Reason>>,
     },
     /// Sent once a second.
     Heartbeat {

@@ -5,6 +5,7 @@
 
 mod effect;
 mod guard;
+mod refusal;
 #[cfg(all(test, feature = "facts"))]
 mod tests;
 pub(crate) mod values;

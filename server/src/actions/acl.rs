@@ -312,7 +312,7 @@ mod tests {
             assert!(
                 !hash_password(entry("password", id))
                     .unwrap_err()
-                    .detail
+                    .to_string()
                     .contains(id),
                 "{id}"
             );

@@ -84,7 +84,7 @@ impl Actions {
         app.audit
             .record_event_outcome(
                 event,
-                decided.as_ref().err().map(|refusal| refusal.detail.clone()),
+                decided.as_ref().err().map(|refusal| refusal.to_string()),
             )
             .await;
         Ok(context.to_body(decided?).await)
@@ -456,7 +456,9 @@ mod tests {
             .lease_approval(&ann, request_for(&plan))
             .unwrap_err();
         assert_eq!(refusal.code, RefusalCode::Rejected);
-        assert!(refusal.detail.contains("local:bob") && refusal.detail.contains("not now"));
+        assert!(
+            refusal.to_string().contains("local:bob") && refusal.to_string().contains("not now")
+        );
 
         assert!(
             approvals

@@ -95,7 +95,7 @@ impl ActionContext {
 
         let visible = self.visible_revision();
         let job = planned.map_err(|mut refusal| {
-            visible.redact_text(None, &mut refusal.detail);
+            refusal.edit_text(|text| visible.redact_text(None, text));
             refusal
         })?;
 

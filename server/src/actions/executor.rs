@@ -577,7 +577,7 @@ async fn record_verdict(
             let created = commit.created.first().map(|(_, new)| new);
             ("done", commit.caveat().or(gone), created)
         }
-        Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.detail.clone()), None),
+        Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.to_string()), None),
         Err(Failure::Unknown { .. }) => {
             let detail =
                 "the outcome is not known yet; see the next entry of this action".to_owned();

@@ -54,7 +54,7 @@ impl Commit {
             format!(
                 "skipped znodes: {}; the first is `{path}`: {}",
                 self.skipped.len(),
-                refusal.detail
+                refusal.to_string()
             )
         });
         self.warning.clone().or(skipped)

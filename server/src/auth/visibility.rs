@@ -441,7 +441,7 @@ impl VisibleRevision {
 
     /// Removes the text of a refusal that names a hidden znode or a client by masked data.
     pub fn redact_refusal(&self, action: &Action, refusal: &mut Refusal) {
-        self.redact_text(named_paths(action), &mut refusal.detail);
+        refusal.edit_text(|text| self.redact_text(named_paths(action), text));
     }
 
     /// Removes a text that quotes a hidden path, or names a client by masked data. `about` adds znodes that the text does not quote.

@@ -193,7 +193,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
         (Outcome::Done, _) => print(format!("Done. Audit entry: {audit_id}\n")).map(drop),
         (Outcome::Refused, Some(refusal)) => Err(Failure::runtime(format!(
             "{} ({})",
-            cell(refusal.detail),
+            cell(refusal.to_string()),
             cell(refusal.code)
         ))),
         _ => Err(Failure::runtime(format!(

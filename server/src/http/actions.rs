@@ -81,7 +81,7 @@ pub(super) async fn permissions(
         PermissionBody {
             permission: permission.name().to_owned(),
             allowed: check.is_ok(),
-            denial_reason: check.as_ref().err().map(|refusal| refusal.detail.clone()),
+            denial_reason: check.as_ref().err().map(|refusal| refusal.to_string()),
             requirements: check.map(Into::into).unwrap_or_default(),
         }
     });

@@ -54,7 +54,7 @@ pub(super) async fn sign_in(
             // Don't log the name: users sometimes type their password there.
             let author = Author::unauthenticated("unknown", address);
             app.audit
-                .record_denial(author, "login", None, None, refusal.detail.clone())
+                .record_denial(author, "login", None, None, refusal.to_string())
                 .await;
             Err(refusal.into())
         }
@@ -197,7 +197,7 @@ pub(super) async fn step_up(
         }
         Err(refusal) => {
             app.audit
-                .record_denial(&principal, "login", None, None, refusal.detail.clone())
+                .record_denial(&principal, "login", None, None, refusal.to_string())
                 .await;
             Err(refusal.into())
         }

@@ -140,7 +140,8 @@ impl IntoResponse for Problem {
         let body = api::Problem {
             status: status.as_u16(),
             title: status.canonical_reason().unwrap_or_default().to_owned(),
-            detail: self.refusal.detail,
+            detail: self.refusal.to_string(),
+            fact: self.refusal.reason().cloned().map(Box::new),
             code: self.refusal.code,
             plan: self.plan,
         };

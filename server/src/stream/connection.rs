@@ -261,7 +261,8 @@ impl Connection<'_> {
         self.send(&ServerFrame::Refused {
             id,
             code: refusal.code,
-            detail: refusal.detail,
+            detail: refusal.to_string(),
+            fact: refusal.reason().cloned().map(Box::new),
         })
         .await
     }

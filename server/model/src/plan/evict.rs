@@ -42,11 +42,11 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
 
         match holder {
             Ok(holder) => holdings.releasable.push(holder),
-            Err(Refusal { code, detail }) => {
+            Err(refusal) => {
                 holdings.excluded.push(ExcludedZnode {
                     path: path.clone(),
-                    code,
-                    detail,
+                    code: refusal.code,
+                    detail: refusal.to_string(),
                 });
             }
         }

@@ -1,5 +1,6 @@
 //! The checks that all actions on queue items share.
 
+use zooscope_protocol::action::refusal::PlanRefusal;
 use zooscope_protocol::action::{Confirmation, Effect, Guard, Prompt, Warning};
 use zooscope_protocol::{
     Confidence, Item, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
@@ -202,8 +203,5 @@ pub(super) fn queue_with_items<'a>(
 }
 
 pub(super) fn not_item(path: &ZnodePath) -> Refusal {
-    Refusal::new(
-        RefusalCode::NotItem,
-        format!("`{path}` is not an item of a known queue"),
-    )
+    PlanRefusal::NotItem { path: path.into() }.into()
 }

@@ -180,11 +180,11 @@ pub(super) fn restore(
                 draft.steps.extend(part.steps);
                 draft.identities.extend(part.identities);
             }
-            Err(Refusal { code, detail }) => {
+            Err(refusal) => {
                 draft.excluded.push(ExcludedZnode {
                     path: path.clone(),
-                    code,
-                    detail,
+                    code: refusal.code,
+                    detail: refusal.to_string(),
                 });
             }
         }

@@ -74,7 +74,7 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
             RefusalCode::UseBulk,
             format!(
                 "{}. A bulk job can delete it in several transactions",
-                refusal.detail
+                refusal.to_string()
             ),
         ),
         _ => refusal,

@@ -71,7 +71,7 @@ fn remedy(
 ) -> Remedy {
     match plan(revision.full(), "", action) {
         Ok(plan) => Remedy::offered(kind, why(&plan), action.target().cloned()),
-        Err(Refusal { code, detail }) => Remedy::refused(kind, detail, code),
+        Err(refusal) => Remedy::refused(kind, refusal.to_string(), refusal.code),
     }
 }
 

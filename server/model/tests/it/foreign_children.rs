@@ -63,7 +63,7 @@ fn curator_lock_with_foreign_first_child_is_refused() {
 
         let planned = release(&tree);
         assert_eq!(planned.is_ok(), severity == Severity::Info, "{first}");
-        if let Err(Refusal { detail, .. }) = planned {
+        if let Err(detail) = planned.as_ref().map_err(Refusal::to_string) {
             assert!(
                 detail.starts_with(&format!("`{first}` is in this lock's directory")),
                 "{detail}"
@@ -86,7 +86,7 @@ fn lock_with_foreign_first_contender_is_refused() {
         LayoutTree::parse("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
 
     assert!(
-        release(&go).unwrap_err().detail.contains("`note`"),
+        release(&go).unwrap_err().to_string().contains("`note`"),
         "go-zookeeper cannot acquire beside it"
     );
 }

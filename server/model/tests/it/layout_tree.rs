@@ -81,7 +81,8 @@ impl LayoutTree {
                 && holder.state == MemberState::Holding;
             assert_eq!(planned.is_ok(), is_allowed);
 
-            if let Err(Refusal { code, detail }) = planned {
+            if let Err(refusal @ Refusal { code, .. }) = planned {
+                let detail = refusal.to_string();
                 assert_eq!(code, RefusalCode::NotAllowed);
                 assert!(
                     lock.protection

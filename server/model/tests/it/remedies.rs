@@ -141,7 +141,7 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     zk.create(&name(0), 1, b"10.0.0.7");
     let now = zk.revision();
     let refused = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap_err();
-    assert_contains(&refused.detail, "has data");
+    assert_contains(&refused.to_string(), "has data");
 }
 
 #[test]
@@ -334,13 +334,15 @@ fn non_holders_are_refused_with_reason() {
         release(&revision, path)
             .map(|plan| plan.steps)
             .unwrap_err()
-            .detail
+            .to_string()
     };
 
     let waiter = |file: &str| {
         let revision = fixture(file);
         let waiter = first_lock(&revision).waiters.pop().unwrap();
-        release(&revision, waiter.path.as_str()).unwrap_err().detail
+        release(&revision, waiter.path.as_str())
+            .unwrap_err()
+            .to_string()
     };
 
     for (detail, expected) in [
@@ -395,7 +397,7 @@ fn non_holders_are_refused_with_reason() {
 
     let now = zk.revision();
     let holder = views::lock(&now, &at("/l"), 1).unwrap().holders.remove(0);
-    let detail = release(&now, holder.path.as_str()).unwrap_err().detail;
+    let detail = release(&now, holder.path.as_str()).unwrap_err().to_string();
     assert!(detail.contains("`0-note` is in this lock"), "{detail}");
 
     assert_eq!(
@@ -555,7 +557,7 @@ fn evict_beyond_one_transaction_is_refused() {
 
     let refused = evict(&zk.revision(), 1).unwrap_err();
     assert_eq!(refused.code, RefusalCode::DataTooLarge);
-    assert_contains(&refused.detail, "1001");
+    assert_contains(&refused.to_string(), "1001");
 
     let mut zk = TestTree::default();
     let long = "x".repeat(2_000);

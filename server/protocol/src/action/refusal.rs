@@ -1,145 +1,226 @@
-//! Refusals and their stable codes.
+//! Refusals: why a request or an action was not executed.
 
-use serde::{Deserialize, Serialize};
+use std::fmt;
 
-/// Why an action was refused. Nothing was changed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[error("{detail}")]
-pub struct Refusal {
-    /// The reason, for programs.
-    pub code: RefusalCode,
-    /// The reason and what to do, for people.
-    pub detail: String,
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::fact::{Fact, Statement};
+use crate::redact::{Reader, Redact};
+use crate::wording::Wording;
+
+/// Declares a fact whose variants are reasons for refusals, each followed by its [`RefusalCode`].
+macro_rules! reasons {
+    (
+        #[code($kind:ident)]
+        $(#[$meta:meta])*
+        pub enum $name:ident {
+            $($(#[$variant_meta:meta])* $variant:ident $({
+                $($(#[$field_meta:meta])* $field:ident: $type:ty),* $(,)?
+            })? => $code:expr),* $(,)?
+        }
+    ) => {
+        $crate::fact::fact!(
+            #[code($kind)]
+            $(#[$meta])*
+            pub enum $name {
+                $($(#[$variant_meta])* $variant $({ $($(#[$field_meta])* $field: $type),* })?),*
+            }
+        );
+
+        impl $name {
+            #[allow(unused_variables, reason = "few codes depend on a field")]
+            pub fn refusal_code(&self) -> $crate::RefusalCode {
+                use $crate::RefusalCode::*;
+                match self { $(Self::$variant $({ $($field),* })? => $code),* }
+            }
+        }
+    };
 }
 
-/// The `code` of every problem and of every refused frame.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum RefusalCode {
-    /// The request is invalid. The detail says where.
-    BadRequest,
-    /// The body is not JSON of the expected shape.
-    BadBody,
-    /// The path of a znode is invalid.
-    BadPath,
-    /// A frame of the stream is invalid.
-    BadFrame,
-    /// The body or frame is too long.
-    TooLarge,
-    /// The body is not `application/json`.
-    BadMediaType,
-    /// The URL does not support the method.
-    BadMethod,
-    /// The request did not come from this site: `Host`, `Origin` or `X-Zooscope` is missing or wrong.
-    ForeignRequest,
-    /// The request names a host that is not configured.
-    ForeignHost,
-    /// There are too many requests. Try again in a moment.
-    Busy,
-    /// The user is not signed in.
-    NotSignedIn,
-    /// The name or the password is wrong.
-    BadLogin,
-    /// The role or a rule of the configuration does not allow it.
-    Forbidden,
-    /// The user must enter the password again.
-    StepUp,
-    /// A ticket is missing, or does not have the required form.
-    NoTicket,
-    /// Another person must approve it.
-    NeedsApproval,
-    /// Another person rejected it.
-    Rejected,
-    /// All actions are stopped.
-    Frozen,
-    /// The request for approval does not exist or has expired.
-    NoApproval,
-    /// The URL does not exist.
-    NotFound,
-    /// No cluster has this name.
-    UnknownCluster,
-    /// The znode does not exist.
-    NoNode,
-    /// There is no known lock at the path.
-    NoLock,
-    /// There is no known queue at the path.
-    NoQueue,
-    /// The ACL does not allow the console to read or write.
-    NoAuth,
-    /// The mirror may be out of date.
-    NotLive,
-    /// The server is in read-only mode.
-    ReadOnly,
-    /// The znode has changed: it has another czxid, owner or version.
-    Changed,
-    /// The znode does not hold the lock.
-    NotHolder,
-    /// The znode is not an item of a queue.
-    NotItem,
-    /// A consumer has taken the item.
-    Taken,
-    /// No consumer has taken the item.
-    NotTaken,
-    /// The consumer that has taken the item may still run. The item is returned only by force.
-    OwnerAlive,
-    /// A znode of the required name exists already.
-    Exists,
-    /// The audit log has no snapshot to restore.
-    NothingKept,
-    /// The recipe does not allow it. The detail says why.
-    NotAllowed,
-    /// The plan does not exist or has expired after two minutes.
-    UnknownPlan,
-    /// The plan has changed. The new one is in the answer.
-    PlanChanged,
-    /// The typed confirmation is wrong.
-    NotConfirmed,
-    /// A reason is missing.
-    NoReason,
-    /// The data is too large for one transaction.
-    DataTooLarge,
-    /// Too many subscriptions or connections.
-    TooMany,
-    /// The action is still running. Repeat the request with the same key for the outcome.
-    Running,
-    /// ZooKeeper cannot be reached.
-    Unreachable,
-    /// The audit log cannot be written, so nothing is executed.
-    NoAudit,
-    /// The declared recipe is invalid. The detail names the key.
-    BadRecipe,
-    /// A declared recipe of this name exists already.
-    RecipeExists,
-    /// No declared recipe has this name.
-    NoRecipe,
-    /// The server failed. Its log says why.
-    Internal,
-    /// ZooKeeper's watches show that the supposed holder waits, so the recipe was misread. A recipe must be declared for the
-    /// path.
-    HolderWaits,
-    /// The znode has children. The action `delete_tree` deletes them too.
-    NotEmpty,
-    /// The subtree is too large for one transaction. A bulk job can delete it.
-    UseBulk,
-    /// The znode already has this data, so nothing is written.
-    SameData,
-    /// Nothing was recorded at this time.
-    BeforeHistory,
-    /// ZooKeeper throttles requests. Try again in a moment.
-    Overloaded,
-    /// A hard quota of ZooKeeper is full.
-    QuotaExceeded,
-    /// ZooKeeper requires credentials, or has refused those of the console.
-    ZookeeperLogin,
+mod code;
+mod plan;
+
+pub use code::RefusalCode;
+pub use plan::{PlanRefusal, PlanRefusalKind};
+
+/// Declares [`Reason`], with one variant for each group of reasons.
+macro_rules! reason_groups {
+    ($($variant:ident($group:ident)),* $(,)?) => {
+        /// The exact reason for a refusal. The names of the reasons are unique, so JSON does not name their group.
+        #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[serde(untagged)]
+        pub enum Reason { $($variant($group)),* }
+
+        impl Fact for Reason {
+            type Code = RefusalCode;
+
+            fn code(&self) -> RefusalCode {
+                match self { $(Self::$variant(reason) => reason.refusal_code()),* }
+            }
+        }
+
+        impl Redact for Reason {
+            fn redact(&mut self, reader: &dyn Reader) {
+                match self { $(Self::$variant(reason) => reason.redact(reader)),* }
+            }
+        }
+
+        impl Wording for Reason {
+            fn sentence(&self) -> String {
+                match self { $(Self::$variant(reason) => reason.sentence()),* }
+            }
+        }
+
+        $(
+            #[cfg(feature = "facts")]
+            impl From<$group> for Refusal {
+                fn from(reason: $group) -> Self {
+                    Reason::$variant(reason).into()
+                }
+            }
+        )*
+    };
+}
+
+reason_groups!(Plan(PlanRefusal));
+
+/// Why a request or an action was refused. Nothing was changed. `Display` gives the reason and what to do.
+///
+/// In JSON it is `{"code": …, "detail": …, "fact": …}`. Like a [`Statement`], it loses its fact in postcard and in the site.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Refusal {
+    pub code: RefusalCode,
+    statement: Box<Statement<Reason>>,
 }
 
 impl Refusal {
+    /// Temporary, until all reasons are typed.
     pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
+        Self::without_fact(code, detail.into())
+    }
+
+    /// Temporary, until all reasons are typed. Leaves a refusal with a fact unchanged.
+    pub fn edit_text(&mut self, edit: impl FnOnce(&mut String)) {
+        if self.reason().is_none() {
+            let mut text = self.to_string();
+            edit(&mut text);
+            *self = Self::without_fact(self.code, text);
+        }
+    }
+
+    fn without_fact(code: RefusalCode, detail: String) -> Self {
+        let statement = Box::new(Statement::without_fact(code, detail));
+        Self { code, statement }
+    }
+
+    /// `None` in the site, after postcard, and if an earlier version has saved the refusal.
+    pub fn reason(&self) -> Option<&Reason> {
+        self.statement.fact()
+    }
+}
+
+#[cfg(feature = "facts")]
+impl From<Reason> for Refusal {
+    fn from(reason: Reason) -> Self {
         Self {
-            code,
-            detail: detail.into(),
+            code: reason.code(),
+            statement: Box::new(reason.into()),
+        }
+    }
+}
+
+impl Redact for Refusal {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.statement.redact(reader);
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.statement.fmt(f)
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+/// Why a request or an action was refused. Nothing was changed.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "Refusal")
+)]
+struct RefusalBody {
+    /// The reason, for programs.
+    code: RefusalCode,
+    /// The reason and what to do, for people.
+    detail: String,
+    /// The exact reason, with typed fields.
+    #[cfg(feature = "facts")]
+    #[serde(default, with = "json_only")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Reason>"))]
+    fact: Option<Box<Reason>>,
+}
+
+impl Serialize for Refusal {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let body = RefusalBody {
+            code: self.code,
+            detail: self.to_string(),
+            #[cfg(feature = "facts")]
+            fact: self.reason().cloned().map(Box::new),
+        };
+        body.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Refusal {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let body = RefusalBody::deserialize(deserializer)?;
+
+        #[cfg(feature = "facts")]
+        if let Some(reason) = body.fact {
+            return Ok((*reason).into());
+        }
+        Ok(Self::without_fact(body.code, body.detail))
+    }
+}
+
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for Refusal {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        RefusalBody::schema_name()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        RefusalBody::json_schema(generator)
+    }
+}
+
+/// For a field `fact`. It takes no bytes in postcard, so the site can decode the same frames without the field.
+#[cfg(feature = "facts")]
+pub(crate) mod json_only {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(crate) fn serialize<T: Serialize, S: Serializer>(
+        value: &T,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            value.serialize(serializer)
+        } else {
+            serializer.serialize_unit()
+        }
+    }
+
+    pub(crate) fn deserialize<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<T, D::Error> {
+        if deserializer.is_human_readable() {
+            T::deserialize(deserializer)
+        } else {
+            <()>::deserialize(deserializer).map(|()| T::default())
         }
     }
 }

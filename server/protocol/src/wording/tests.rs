@@ -10,6 +10,7 @@ use crate::{SessionId, ZnodePath};
 
 mod effect;
 mod guard;
+mod plan_refusal;
 mod warning;
 
 const ROOT: &str = "/shop";

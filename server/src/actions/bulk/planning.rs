@@ -125,7 +125,11 @@ impl ActionContext {
                 }
                 // Hidden items are not even mentioned.
                 Err(_) if !visibility.can_see(&path) => {}
-                Err(Refusal { code, detail }) => refused.push(ExcludedZnode { path, code, detail }),
+                Err(refusal) => refused.push(ExcludedZnode {
+                    path,
+                    code: refusal.code,
+                    detail: refusal.to_string(),
+                }),
             }
         }
 

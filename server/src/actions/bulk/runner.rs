@@ -157,7 +157,7 @@ impl BulkRun {
                 .and_then(|()| self.context.check_plan(&plan));
             if let Err(refusal) = checked {
                 self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                return Err(refusal.detail);
+                return Err(refusal.to_string());
             }
 
             state.attempts += 1;
@@ -229,7 +229,7 @@ impl BulkRun {
                 // The audit log cannot be written, so the next batch would fail too.
                 Err(refusal) => {
                     self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                    return Err(refusal.detail);
+                    return Err(refusal.to_string());
                 }
             }
         }
@@ -362,7 +362,7 @@ impl BulkRun {
 
         Err(format!(
             "{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}",
-            refusal.detail
+            refusal.to_string()
         ))
     }
 
@@ -387,7 +387,7 @@ impl BulkRun {
         let result = result(
             path,
             refused_outcome(refusal.code),
-            Some(refusal.detail.clone()),
+            Some(refusal.to_string()),
             audit_id,
         );
 
