@@ -353,11 +353,13 @@ pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
     let (_, reason) = parse_query(query)
         .into_iter()
         .find(|(key, _)| key == "why")?;
-    SignInError::from_name(&reason)
+    reason.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use strum::IntoEnumIterator as _;
+
     use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
     use super::*;
@@ -497,11 +499,8 @@ mod tests {
             Some(SignInError::NoRole)
         );
 
-        for error in SignInError::ALL {
-            assert_eq!(
-                parse_sign_in_error(&format!("why={}", error.name())),
-                Some(error)
-            );
+        for error in SignInError::iter() {
+            assert_eq!(parse_sign_in_error(&format!("why={error}")), Some(error));
         }
 
         for query in ["", "?back=/c/eu", "?why=", "?why=call+0800", "?why=<b>"] {

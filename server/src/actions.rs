@@ -299,7 +299,7 @@ impl ActionContext {
                 if is_new {
                     let detail = format!(
                         "request approval of {} ({}): {reason}",
-                        plan.action.name(),
+                        plan.action.kind(),
                         plan.digest
                     );
                     let event = app
@@ -313,8 +313,8 @@ impl ActionContext {
             }
             Err(refusal) => {
                 let subject = &principal.subject;
-                let action = plan.action.name();
-                tracing::warn!(subject, cluster, action, code = ?refusal.code, "an action was refused");
+                let action = plan.action.kind();
+                tracing::warn!(subject, cluster, %action, code = ?refusal.code, "an action was refused");
                 Err(refusal.into())
             }
         }
@@ -368,7 +368,7 @@ impl ActionContext {
         action: &Action,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let kind = action.name();
+        let kind = action.kind().into();
         let path = action.path();
         self.app
             .audit

@@ -131,7 +131,7 @@ fn assert_refused(reply: &Reply, what: &str) -> SignInError {
 fn sign_in_error(reply: &Reply) -> Option<SignInError> {
     let location = reply.headers.get("location")?.to_str().ok()?;
     let error = location.strip_prefix("/login?why=")?;
-    SignInError::from_name(error).filter(|_| reply.status == 303)
+    error.parse().ok().filter(|_| reply.status == 303)
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use harness::lock_fixture::release_action;
 use harness::queue_fixture::{child_names, create_items, dead_letter_action};
 use harness::{ApiClient, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{
     ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, PermissionsBody,
@@ -100,7 +101,7 @@ async fn policy_rules_restrict_actions_by_path() {
         let release = permissions
             .permissions
             .iter()
-            .find(|permission| permission.permission == "release")
+            .find(|permission| permission.permission == Permission::Release)
             .unwrap();
 
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Stopping all actions, and resuming them.
 
 use leptos::prelude::*;
+use zooscope_protocol::Permission;
 use zooscope_protocol::api::FreezeBody;
 
 use crate::components::{
@@ -14,7 +15,16 @@ pub(crate) type FreezeDialogState = RwSignal<Option<bool>>;
 
 pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + Copy + Send + Sync {
     let permissions = expect_context::<Permissions>();
-    move || permissions.disabled_reason("/", if on { "freeze" } else { "unfreeze" })
+    move || {
+        permissions.disabled_reason(
+            "/",
+            if on {
+                Permission::Freeze
+            } else {
+                Permission::Unfreeze
+            },
+        )
+    }
 }
 
 #[component]

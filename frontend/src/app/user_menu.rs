@@ -56,7 +56,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             view! {
                 {icon(Icon::PERSON)}
                 <span class="user-name cut" title=title>{session.name.clone()}</span> " "
-                <span class="user-role soft">{session.role.name()}</span>
+                <span class="user-role soft">{session.role.to_string()}</span>
             }
         })
     };
@@ -148,7 +148,7 @@ fn menu_panel(
             <div class="user-menu-head">
                 <p class="strong">{session.name.clone()}</p>
                 <p class="soft">
-                    <span class="strong">{session.role.name()}</span> ": " {text::role_description(session.role)}
+                    <span class="strong">{session.role.to_string()}</span> ": " {text::role_description(session.role)}
                     {session.approver.then_some("; can approve requests")}
                 </p>
                 <p class="quiet">{text::signed_in_by(session.mode)}</p>

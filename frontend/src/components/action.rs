@@ -5,7 +5,8 @@ use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
-    Action, Confidence, Item, Lock, Member, MemberState, SessionId, Target, View, ZnodePath,
+    Action, Confidence, Item, Lock, Member, MemberState, Permission, SessionId, Target, View,
+    ZnodePath,
 };
 
 use crate::components::dynamic;
@@ -18,8 +19,7 @@ pub(crate) struct ActionButton {
     /// The label while the action is executed.
     working: &'static str,
     testid: &'static str,
-    /// The permission as named in the policy.
-    permission: &'static str,
+    permission: Permission,
     shortcut: Option<&'static str>,
 }
 
@@ -28,7 +28,7 @@ impl ActionButton {
         label: &'static str,
         working: &'static str,
         testid: &'static str,
-        permission: &'static str,
+        permission: Permission,
     ) -> Self {
         Self {
             label,
@@ -48,32 +48,62 @@ impl ActionButton {
     }
 }
 
-pub(crate) const RELEASE: ActionButton =
-    ActionButton::new("Release…", "Releasing…", "release-button", "release").main();
-pub(crate) const RELEASE_LOCK: ActionButton =
-    ActionButton::new("Release lock…", "Releasing…", "release-button", "release").main();
-pub(crate) const REQUEUE: ActionButton =
-    ActionButton::new("Requeue…", "Requeueing…", "requeue-button", "requeue").main();
-pub(crate) const REPLAY: ActionButton =
-    ActionButton::new("Put back…", "Putting back…", "replay-button", "replay").main();
-const REVOKE: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-button", "revoke");
-const FORCE_RELEASE: ActionButton =
-    ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
-const CURE: ActionButton = ActionButton::new("Repair…", "Repairing…", "cure-button", "cure");
-const EVICT: ActionButton =
-    ActionButton::new("Release all locks…", "Releasing…", "evict-button", "evict");
+pub(crate) const RELEASE: ActionButton = ActionButton::new(
+    "Release…",
+    "Releasing…",
+    "release-button",
+    Permission::Release,
+)
+.main();
+pub(crate) const RELEASE_LOCK: ActionButton = ActionButton::new(
+    "Release lock…",
+    "Releasing…",
+    "release-button",
+    Permission::Release,
+)
+.main();
+pub(crate) const REQUEUE: ActionButton = ActionButton::new(
+    "Requeue…",
+    "Requeueing…",
+    "requeue-button",
+    Permission::Requeue,
+)
+.main();
+pub(crate) const REPLAY: ActionButton = ActionButton::new(
+    "Put back…",
+    "Putting back…",
+    "replay-button",
+    Permission::Replay,
+)
+.main();
+const REVOKE: ActionButton =
+    ActionButton::new("Ask…", "Asking…", "revoke-button", Permission::Revoke);
+const FORCE_RELEASE: ActionButton = ActionButton::new(
+    "Release…",
+    "Releasing…",
+    "rung-release-button",
+    Permission::Release,
+);
+const CURE: ActionButton =
+    ActionButton::new("Repair…", "Repairing…", "cure-button", Permission::Cure);
+const EVICT: ActionButton = ActionButton::new(
+    "Release all locks…",
+    "Releasing…",
+    "evict-button",
+    Permission::Evict,
+);
 
 pub(crate) const EDIT_ACL: ActionButton =
-    ActionButton::new("Edit…", "Saving…", "acl-edit", "set_acl");
+    ActionButton::new("Edit…", "Saving…", "acl-edit", Permission::SetAcl);
 pub(crate) const RESTORE_VALUE: ActionButton = ActionButton::new(
     "Restore the value before…",
     "Restoring…",
     "restore-value",
-    "set_data",
+    Permission::SetData,
 );
 pub(crate) const EDIT: ActionButton = ActionButton {
     shortcut: Some("e"),
-    ..ActionButton::new("Edit", "Saving…", "edit-button", "set_data")
+    ..ActionButton::new("Edit", "Saving…", "edit-button", Permission::SetData)
 };
 
 /// Checks the permissions at `path`, and explains a denial in its tooltip. It is busy while an action on `target` runs.

@@ -9,7 +9,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{GiveBack, Restore};
 use zooscope_protocol::api::ApprovalState;
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
-use zooscope_protocol::{Action, Outcome, RefusalCode};
+use zooscope_protocol::{Action, ActionKind, Outcome, RefusalCode};
 
 use crate::browser::{after_dialog_closes, focus_without_scrolling};
 use crate::components::review::approval::{approval_status, matching_approval};
@@ -30,7 +30,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let stage = RwSignal::new(Stage::Planning);
     let fields = ConfirmFields::default();
     let key = StoredValue::new(api::new_idempotency_key());
-    let action = review.action.name();
+    let action = review.action.kind();
     let (title, execute_label) = text::review_title(action);
     let path = review.title();
     let waits_for_holder = matches!(review.action, Action::Revoke(_));
@@ -257,8 +257,10 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             return None;
         };
 
-        let can_undo = matches!(action, "delete" | "delete_tree" | "set_data")
-            && result.outcome == Outcome::Done;
+        let can_undo = matches!(
+            action,
+            ActionKind::Delete | ActionKind::DeleteTree | ActionKind::SetData
+        ) && result.outcome == Outcome::Done;
         let audit_id = result.audit_id.clone();
         Some(view! {
             <div class="sheet-read">
@@ -274,7 +276,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
 
     let content = view! {
-        <div class="sheet-body" class:changed=changed data-action=action>
+        <div class="sheet-body" class:changed=changed data-action=action.to_string()>
             {review_head(title, &path, close)}
             {dynamic(move || problem(&stage.read(), review_again, send, alternative))}
             {dynamic(move || (*stage.read() == Stage::Planning).then(|| skeleton(9)))}

@@ -125,7 +125,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
             .map_or(ApprovalState::Waiting, |request| request.state)
     };
 
-    let action = original.plan.action.name();
+    let action = original.plan.action.kind();
     let scope = original.plan.scope.to_string();
     let page = match &original.plan.action {
         Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(scope.clone()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditSnapshot};
-use zooscope_protocol::{Action, Plan, ZnodePath};
+use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::components::{
     CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc,
@@ -119,7 +119,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
                 "This action belongs to the cluster {entry_cluster}. Open that cluster to restore it."
             ));
         }
-        cluster.action_disabled_reason(path.as_str(), "restore")
+        cluster.action_disabled_reason(path.as_str(), Permission::Restore)
     };
 
     let press = move || {

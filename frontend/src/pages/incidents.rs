@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::{FindingScope, Timestamp};
+use zooscope_protocol::{FindingScope, Permission, Timestamp};
 
 use crate::api::ApiError;
 use crate::components::{
@@ -242,7 +242,7 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
         .about
         .path()
         .map_or_else(|| "/".to_owned(), ToString::to_string);
-    let disabled_reason = Memo::new(move |_| permissions.disabled_reason(&path, "mute"));
+    let disabled_reason = Memo::new(move |_| permissions.disabled_reason(&path, Permission::Mute));
     let is_muted = incident.muted_until.is_some();
     let offered = MUTES
         .into_iter()

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::Declaration;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
+use zooscope_protocol::{Declaration, Permission};
 
 use crate::browser::{set_focus, sleep};
 use crate::components::{CopyButton, dynamic, footnote, level_mark, path_text, protection_note};
@@ -408,7 +408,7 @@ fn save_button(
 
     let disabled_reason = Memo::new(move |_| {
         cluster
-            .action_disabled_reason("/", "declare_recipe")
+            .action_disabled_reason("/", Permission::DeclareRecipe)
             .or_else(|| recipes.value(|recipes| name_conflict(form, recipes))?)
             .or_else(|| trial_problem().map(str::to_owned))
     });

@@ -1,9 +1,9 @@
 //! Known and declared recipes, and a form to declare more.
 
 use leptos::prelude::*;
-use zooscope_protocol::Declaration;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
+use zooscope_protocol::{Declaration, Permission};
 
 use crate::api::ApiError;
 use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton};
@@ -125,7 +125,8 @@ fn row_buttons(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
-    let disabled_reason = Memo::new(move |_| cluster.action_disabled_reason("/", "declare_recipe"));
+    let disabled_reason =
+        Memo::new(move |_| cluster.action_disabled_reason("/", Permission::DeclareRecipe));
     let declaration = StoredValue::new(declaration.clone());
     let edit = move |()| form.edit(&declaration.get_value());
     let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, recipes);

@@ -1,7 +1,7 @@
 //! The cluster of the current page.
 
 use leptos::prelude::*;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, View, notice};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;
 use crate::state::stream::ClusterUnavailable;
@@ -87,7 +87,11 @@ impl ClusterState {
     }
 
     /// Why the user cannot execute this action now. Reactive.
-    pub(crate) fn action_disabled_reason(self, path: &str, permission: &str) -> Option<String> {
+    pub(crate) fn action_disabled_reason(
+        self,
+        path: &str,
+        permission: Permission,
+    ) -> Option<String> {
         self.disabled_reason
             .get()
             .or_else(|| self.permissions.disabled_reason(path, permission))

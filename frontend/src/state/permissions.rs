@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use leptos::prelude::*;
+use zooscope_protocol::Permission;
 use zooscope_protocol::api::PermissionsBody;
 
 use crate::api;
@@ -56,7 +57,7 @@ impl Permissions {
     }
 
     /// `None` if the action is allowed, and until the server has answered. Reactive.
-    pub(crate) fn disabled_reason(self, path: &str, permission: &str) -> Option<String> {
+    pub(crate) fn disabled_reason(self, path: &str, permission: Permission) -> Option<String> {
         let response = self.path_permissions(path)?;
         let response = response.read();
         let found = response

@@ -287,7 +287,7 @@ impl Reviews {
     }
 
     fn show_toast(self, review: &Review, stage: Stage) {
-        let action = review.action.name();
+        let action = review.action.kind();
         let target = review.target_name();
         let unchanged = "Nothing was changed";
         let unknown = "Result unknown";

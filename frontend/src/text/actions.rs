@@ -1,5 +1,6 @@
 //! Actions on locks and items, and the audit log.
 
+use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::api::{AuditEntry, AuditPhase};
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkState};
@@ -8,50 +9,91 @@ use zooscope_protocol::remedy::RemedyKind;
 use crate::format::format_number;
 use crate::text::many;
 
-/// Name, title of the review, label of its button, result, and title of a request for approval.
-#[rustfmt::skip]
-const ACTIONS: [[&str; 5]; 16] = [
-    ["requeue", "Requeue an item of", "Requeue item", "Requeued {}", "Requeue an item"],
-    ["release", "Release", "Release lock", "Released {}", "Release a lock"],
-    ["revoke", "Ask the holder to release", "Ask holder", "Asked the holder {} to release the lock", "Ask a holder to release its lock"],
-    ["evict", "Release all locks of", "Release all", "Released all locks of {}", "Release all locks of a session"],
-    ["cure", "Repair", "Delete znode", "Deleted {}", "Repair a lock"],
-    ["give_back", "Return an item to", "Return item", "Returned {}", "Return an item"],
-    ["dead_letter", "Set aside an item of", "Set item aside", "Set aside {}", "Set an item aside"],
-    ["replay", "Put back an item of", "Put item back", "Put back {}", "Put an item back"],
-    ["delete", "Delete", "Delete", "Deleted {}", "Delete a znode"],
-    ["delete_tree", "Delete subtree", "Delete subtree", "Deleted {} and everything below it", "Delete a subtree"],
-    ["create", "Create", "Create znode", "Created {}", "Create a znode"],
-    ["set_data", "Change data of", "Save", "Changed the data of {}", "Change the data of a znode"],
-    ["put", "Add an item to", "Add item", "Added an item to {}", "Add an item"],
-    ["set_acl", "Replace the ACL of", "Replace ACL", "Replaced the ACL of {}", "Replace an ACL"],
-    ["restore", "Restore", "Restore", "Restored {}", "Restore znodes"],
-    ["batch", "Change several items of", "Change items", "Changed all items of {}", "Change several items"],
-];
-
-fn action_texts(name: &str) -> Option<[&'static str; 5]> {
-    ACTIONS.iter().find(|[known, ..]| *known == name).copied()
+/// The title of the review, which the path follows, and the label of its button.
+pub fn review_title(kind: ActionKind) -> (&'static str, &'static str) {
+    match kind {
+        ActionKind::Requeue => ("Requeue an item of", "Requeue item"),
+        ActionKind::Release => ("Release", "Release lock"),
+        ActionKind::Revoke => ("Ask the holder to release", "Ask holder"),
+        ActionKind::Evict => ("Release all locks of", "Release all"),
+        ActionKind::Cure => ("Repair", "Delete znode"),
+        ActionKind::GiveBack => ("Return an item to", "Return item"),
+        ActionKind::DeadLetter => ("Set aside an item of", "Set item aside"),
+        ActionKind::Replay => ("Put back an item of", "Put item back"),
+        ActionKind::Delete => ("Delete", "Delete"),
+        ActionKind::DeleteTree => ("Delete subtree", "Delete subtree"),
+        ActionKind::Create => ("Create", "Create znode"),
+        ActionKind::SetData => ("Change data of", "Save"),
+        ActionKind::Put => ("Add an item to", "Add item"),
+        ActionKind::SetAcl => ("Replace the ACL of", "Replace ACL"),
+        ActionKind::Restore => ("Restore", "Restore"),
+        ActionKind::Batch => ("Change several items of", "Change items"),
+    }
 }
 
-pub fn review_title(name: &str) -> (&'static str, &'static str) {
-    let [_, title, button, ..] = action_texts(name).unwrap_or(ACTIONS[0]);
-    (title, button)
+pub fn result_message(kind: ActionKind, path: &str) -> String {
+    let template = match kind {
+        ActionKind::Requeue => "Requeued {}",
+        ActionKind::Release => "Released {}",
+        ActionKind::Revoke => "Asked the holder {} to release the lock",
+        ActionKind::Evict => "Released all locks of {}",
+        ActionKind::Cure => "Deleted {}",
+        ActionKind::GiveBack => "Returned {}",
+        ActionKind::DeadLetter => "Set aside {}",
+        ActionKind::Replay => "Put back {}",
+        ActionKind::Delete => "Deleted {}",
+        ActionKind::DeleteTree => "Deleted {} and everything below it",
+        ActionKind::Create => "Created {}",
+        ActionKind::SetData => "Changed the data of {}",
+        ActionKind::Put => "Added an item to {}",
+        ActionKind::SetAcl => "Replaced the ACL of {}",
+        ActionKind::Restore => "Restored {}",
+        ActionKind::Batch => "Changed all items of {}",
+    };
+    template.replace("{}", path)
 }
 
-pub fn result_message(name: &str, path: &str) -> String {
-    let [_, _, _, result, _] = action_texts(name).unwrap_or(ACTIONS[0]);
-    result.replace("{}", path)
+/// The title of a request for approval.
+pub fn request_title(kind: ActionKind) -> &'static str {
+    match kind {
+        ActionKind::Requeue => "Requeue an item",
+        ActionKind::Release => "Release a lock",
+        ActionKind::Revoke => "Ask a holder to release its lock",
+        ActionKind::Evict => "Release all locks of a session",
+        ActionKind::Cure => "Repair a lock",
+        ActionKind::GiveBack => "Return an item",
+        ActionKind::DeadLetter => "Set an item aside",
+        ActionKind::Replay => "Put an item back",
+        ActionKind::Delete => "Delete a znode",
+        ActionKind::DeleteTree => "Delete a subtree",
+        ActionKind::Create => "Create a znode",
+        ActionKind::SetData => "Change the data of a znode",
+        ActionKind::Put => "Add an item",
+        ActionKind::SetAcl => "Replace an ACL",
+        ActionKind::Restore => "Restore znodes",
+        ActionKind::Batch => "Change several items",
+    }
 }
 
-pub fn request_title(name: &str) -> &'static str {
-    action_texts(name).map_or("Action", |[.., title]| title)
-}
-
-pub fn is_destructive(name: &str) -> bool {
-    matches!(
-        name,
-        "release" | "evict" | "cure" | "delete" | "delete_tree" | "batch"
-    )
+pub fn is_destructive(kind: ActionKind) -> bool {
+    match kind {
+        ActionKind::Release
+        | ActionKind::Evict
+        | ActionKind::Cure
+        | ActionKind::Delete
+        | ActionKind::DeleteTree
+        | ActionKind::Batch => true,
+        ActionKind::Requeue
+        | ActionKind::Revoke
+        | ActionKind::GiveBack
+        | ActionKind::DeadLetter
+        | ActionKind::Replay
+        | ActionKind::Create
+        | ActionKind::SetData
+        | ActionKind::Put
+        | ActionKind::SetAcl
+        | ActionKind::Restore => false,
+    }
 }
 
 // Asking a holder to release.

@@ -25,7 +25,17 @@ pub use znodes::{Create, CreateMode, SetAcl, SetData};
 /// An operator's request to change znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(strum::EnumDiscriminants)]
 #[serde(tag = "type", rename_all = "snake_case")]
+#[strum_discriminants(
+    name(ActionKind),
+    doc = "The `type` of an action.",
+    derive(Hash, Serialize, Deserialize),
+    derive(strum::Display, strum::EnumIter, strum::IntoStaticStr),
+    serde(rename_all = "snake_case"),
+    strum(serialize_all = "snake_case")
+)]
+#[cfg_attr(feature = "schema", strum_discriminants(derive(schemars::JsonSchema)))]
 pub enum Action {
     /// Delete the holder's znode, so that the next contender acquires the lock.
     Release(Target),
@@ -146,26 +156,8 @@ impl Action {
         }
     }
 
-    /// Its `type` in JSON.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Release(_) => "release",
-            Self::Requeue(_) => "requeue",
-            Self::GiveBack(_) => "give_back",
-            Self::DeadLetter(_) => "dead_letter",
-            Self::Replay(_) => "replay",
-            Self::Delete(_) => "delete",
-            Self::DeleteTree(_) => "delete_tree",
-            Self::Create(_) => "create",
-            Self::SetData(_) => "set_data",
-            Self::SetAcl(_) => "set_acl",
-            Self::Put(_) => "put",
-            Self::Restore(_) => "restore",
-            Self::Batch(_) => "batch",
-            Self::Revoke(_) => "revoke",
-            Self::Evict(_) => "evict",
-            Self::Cure(_) => "cure",
-        }
+    pub fn kind(&self) -> ActionKind {
+        self.into()
     }
 
     /// Removes the password hashes from new ACLs.
@@ -190,7 +182,7 @@ mod tests {
     fn action_json_matches_contract() {
         let text = r#"{"type":"release","path":"/locks/a/x-0000000001","czxid":"7","version":0,"session":"0x1"}"#;
         let action: Action = serde_json::from_str(text).unwrap();
-        assert_eq!(action.name(), "release");
+        assert_eq!(action.kind(), ActionKind::Release);
         assert_eq!(
             action.target().and_then(|target| target.session),
             Some(SessionId(1))
@@ -204,8 +196,8 @@ mod tests {
             })
         );
         assert_eq!(
-            (evict.target(), evict.path(), evict.name()),
-            (None, None, "evict")
+            (evict.target(), evict.path(), evict.kind()),
+            (None, None, ActionKind::Evict)
         );
 
         let persistent =

@@ -14,8 +14,8 @@ use crate::session::Session;
 use crate::view::SessionDetail;
 use crate::znode::ChildSort;
 use crate::{
-    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Plan,
-    Queue, RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock,
+    Permission, Plan, Queue, RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 /// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
@@ -278,8 +278,7 @@ pub struct PermissionsBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionBody {
-    /// Its name. For an action it is the `type`.
-    pub permission: String,
+    pub permission: Permission,
     /// Whether the user has it.
     pub allowed: bool,
     /// Why the user does not have it, as a sentence.

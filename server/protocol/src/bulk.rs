@@ -8,7 +8,7 @@ use crate::action::{
 };
 use crate::api::PlanWithRequirements;
 use crate::fact::Statement;
-use crate::{AclEntry, Action, RefusalCode, Target, Timestamp, ZnodePath};
+use crate::{AclEntry, Action, ActionKind, RefusalCode, Target, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/bulk`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,16 +227,16 @@ pub enum BulkOutcome {
 }
 
 impl BulkAction {
-    /// The `type` of the action on each item.
-    pub fn name(&self) -> &'static str {
+    /// The kind of the action on each item.
+    pub fn kind(&self) -> ActionKind {
         match self {
-            Self::Requeue { .. } => "requeue",
-            Self::GiveBack { .. } => "give_back",
-            Self::DeadLetter {} => "dead_letter",
-            Self::Replay {} => "replay",
-            Self::Delete {} => "delete",
-            Self::SetAcl { .. } => "set_acl",
-            Self::Restore {} => "restore",
+            Self::Requeue { .. } => ActionKind::Requeue,
+            Self::GiveBack { .. } => ActionKind::GiveBack,
+            Self::DeadLetter {} => ActionKind::DeadLetter,
+            Self::Replay {} => ActionKind::Replay,
+            Self::Delete {} => ActionKind::Delete,
+            Self::SetAcl { .. } => ActionKind::SetAcl,
+            Self::Restore {} => ActionKind::Restore,
         }
     }
 

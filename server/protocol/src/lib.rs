@@ -34,8 +34,8 @@ pub mod view;
 pub mod wording;
 pub mod znode;
 
-pub use action::{Action, Outcome, Plan, Refusal, RefusalCode, Step, Target};
-pub use auth::{AuthMode, Role};
+pub use action::{Action, ActionKind, Outcome, Plan, Refusal, RefusalCode, Step, Target};
+pub use auth::{AuthMode, Permission, Role};
 pub use cluster::{
     ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause, Rollback,
 };

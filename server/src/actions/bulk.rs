@@ -85,7 +85,7 @@ const MAX_RUNNING: usize = 4;
 impl ActionContext {
     /// Plans a job, and returns the requirements of the policy.
     pub async fn plan_bulk(&self, request: BulkRequest) -> Result<BulkPlanBody, Refusal> {
-        let kind = request.action.name();
+        let kind = request.action.kind().into();
         let planned = self.plan_job(request).await;
         let audit = &self.app.audit;
         let principal = &self.principal;
@@ -128,7 +128,7 @@ impl ActionContext {
         let started = self.start_bulk(&job, request);
         let audit = &self.app.audit;
         let principal = &self.principal;
-        let kind = job.plan.action.name();
+        let kind = job.plan.action.kind().into();
         let scope = Some(&job.plan.scope);
         audit
             .record_if_denied(principal, kind, Some(self.name()), scope, started)

@@ -84,7 +84,7 @@ impl Execution {
             cluster: context.name().to_owned(),
             reason: Some(request.reason.trim().to_owned()),
             ticket: ticket.map(str::to_owned),
-            ..new_action(&context.principal, audit_id, plan.action.name())
+            ..new_action(&context.principal, audit_id, plan.action.kind().into())
         };
 
         let restored = match &plan.action {

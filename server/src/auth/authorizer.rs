@@ -14,7 +14,7 @@ use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, ZnodePath};
 use super::Principal;
 use super::freeze::FreezeSwitch;
 use super::permission::{Permission, written_paths};
-use super::policy::{Policy, RateLimit, Requirements};
+use super::policy::{Policy, RateLimit, Requirements, check_role};
 use super::visibility::Visibility;
 
 #[derive(Debug)]
@@ -170,14 +170,14 @@ impl Authorizer {
                 continue;
             }
             if paths.is_empty() {
-                permission.check_role(role).map_err(forbidden)?;
+                check_role(permission, role).map_err(forbidden)?;
                 continue;
             }
 
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
                     // Without the role, the answer must be the same for hidden and for missing paths.
-                    permission.check_role(role).map_err(forbidden)?;
+                    check_role(permission, role).map_err(forbidden)?;
                     return Err(forbidden(format!(
                         "the role {role} cannot see all paths that this affects"
                     )));
@@ -255,7 +255,7 @@ impl Authorizer {
             let mut permissions = permissions.iter();
             let denied =
                 permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
-            Some((denied.name(), path))
+            Some((denied, path))
         });
 
         let Some((name, path)) = denied else {
@@ -479,6 +479,7 @@ impl RateLimiter {
 
 #[cfg(test)]
 mod tests {
+    use strum::IntoEnumIterator as _;
     use zooscope_protocol::Role::{self, Admin, Operator, Viewer};
 
     use super::*;
@@ -573,7 +574,7 @@ mod tests {
 
         let mut cases = 0;
         for (toml, is_allowed) in policies {
-            for permission in Permission::all() {
+            for permission in Permission::iter() {
                 for role in [Viewer, Operator, Admin] {
                     for at in ["/x/y", "/x/y/z"] {
                         let (_folder, authorizer) = authorizer(toml, false);
@@ -581,10 +582,9 @@ mod tests {
                         let expected =
                             (!is_allowed(role, permission)).then_some(RefusalCode::Forbidden);
                         assert_eq!(
-                            refused,
-                            expected,
+                            refused, expected,
                             "{} by {role} at {at} under {toml:?}",
-                            permission.name()
+                            permission
                         );
                         cases += 1;
                     }
@@ -592,7 +592,7 @@ mod tests {
             }
         }
 
-        assert_eq!(cases, 6 * Permission::all().count() * 3 * 2);
+        assert_eq!(cases, 6 * Permission::iter().count() * 3 * 2);
     }
 
     #[test]
@@ -612,14 +612,9 @@ mod tests {
             "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }",
             false,
         );
-        for permission in Permission::all().filter(|permission| permission.writes()) {
+        for permission in Permission::iter().filter(|permission| permission.writes()) {
             let refused = code(&authorizer, Operator, permission, &["/open/x", "/hidden/x"]);
-            assert_eq!(
-                refused,
-                Some(RefusalCode::Forbidden),
-                "{}",
-                permission.name()
-            );
+            assert_eq!(refused, Some(RefusalCode::Forbidden), "{}", permission);
         }
 
         assert_eq!(
@@ -740,7 +735,7 @@ mod tests {
         let (_other, frozen) = authorizer("", false);
         frozen.freeze.set(Some("ann".into()), "incident").unwrap();
 
-        for permission in Permission::all().filter(|permission| permission.writes()) {
+        for permission in Permission::iter().filter(|permission| permission.writes()) {
             assert_eq!(
                 code(&read_only, Admin, permission, &["/a"]),
                 Some(RefusalCode::ReadOnly)

@@ -1,138 +1,13 @@
-//! Permissions, their default roles, and the permissions and paths of each action.
+//! The paths at which an action needs its permissions.
 
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{
     Batch, Create, DeadLetter, GiveBack, Put, Requeue, Restore, SessionTarget, SetAcl, SetData,
 };
-use zooscope_protocol::{Action, Plan, Role, Step, ZnodePath};
+use zooscope_protocol::{Action, Plan, Step, ZnodePath};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Permission {
-    /// See that a znode exists, and its locks and queues.
-    View,
-    ViewData,
-    Release,
-    Revoke,
-    Evict,
-    Cure,
-    Requeue,
-    GiveBack,
-    DeadLetter,
-    Replay,
-    Delete,
-    Put,
-    Restore,
-    Create,
-    SetData,
-    SetAcl,
-    /// No action needs it. The name stays valid in configurations.
-    Other,
-    DeclareRecipe,
-    TryRecipe,
-    Freeze,
-    Unfreeze,
-    Approve,
-    ReadAudit,
-    /// Stop the alerts of an incident for a while.
-    Mute,
-}
-
-/// In the order of the variants: the name in the configuration, the lowest role that has the permission where no rule says otherwise,
-/// and whether it writes to ZooKeeper.
-const DEFINITIONS: [(Permission, &str, Role, bool); 24] = [
-    (Permission::View, "view", Role::Viewer, false),
-    (Permission::ViewData, "data", Role::Viewer, false),
-    (Permission::Release, "release", Role::Operator, true),
-    (Permission::Revoke, "revoke", Role::Operator, true),
-    (Permission::Evict, "evict", Role::Operator, true),
-    (Permission::Cure, "cure", Role::Operator, true),
-    (Permission::Requeue, "requeue", Role::Operator, true),
-    (Permission::GiveBack, "give_back", Role::Operator, true),
-    (Permission::DeadLetter, "dead_letter", Role::Operator, true),
-    (Permission::Replay, "replay", Role::Operator, true),
-    (Permission::Delete, "delete", Role::Admin, true),
-    (Permission::Put, "put", Role::Admin, true),
-    (Permission::Restore, "restore", Role::Admin, true),
-    (Permission::Create, "create", Role::Admin, true),
-    (Permission::SetData, "set_data", Role::Admin, true),
-    (Permission::SetAcl, "set_acl", Role::Admin, true),
-    (Permission::Other, "other", Role::Admin, true),
-    (
-        Permission::DeclareRecipe,
-        "declare_recipe",
-        Role::Admin,
-        false,
-    ),
-    (Permission::TryRecipe, "try_recipe", Role::Operator, false),
-    (Permission::Freeze, "freeze", Role::Operator, false),
-    (Permission::Unfreeze, "unfreeze", Role::Admin, false),
-    (Permission::Approve, "approve", Role::Admin, false),
-    (Permission::ReadAudit, "read_audit", Role::Admin, false),
-    (Permission::Mute, "mute", Role::Operator, false),
-];
-
-impl Permission {
-    pub fn all() -> impl Iterator<Item = Self> {
-        DEFINITIONS.iter().map(|(permission, ..)| *permission)
-    }
-
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::all().find(|permission| permission.name() == name)
-    }
-
-    /// The name in the configuration. For an action it is the action's `type`.
-    pub fn name(self) -> &'static str {
-        DEFINITIONS[self as usize].1
-    }
-
-    /// The lowest role that has the permission where no rule says otherwise.
-    pub fn min_role(self) -> Role {
-        DEFINITIONS[self as usize].2
-    }
-
-    /// Compares with the default role. The text is always the same, so it doesn't reveal whether a rule for a hidden path exists.
-    pub fn check_role(self, role: Role) -> Result<(), String> {
-        if role >= self.min_role() {
-            return Ok(());
-        }
-        Err(format!(
-            "`{}` needs the role {}; yours is {role}",
-            self.name(),
-            self.min_role()
-        ))
-    }
-
-    /// Whether it writes to ZooKeeper.
-    pub fn writes(self) -> bool {
-        DEFINITIONS[self as usize].3
-    }
-
-    /// The permissions that an action needs.
-    pub fn for_action(action: &Action) -> BTreeSet<Self> {
-        BTreeSet::from([match action {
-            Action::Release(_) => Self::Release,
-            Action::Revoke(_) => Self::Revoke,
-            // Evicting a session releases its locks.
-            Action::Evict(_) => return BTreeSet::from([Self::Evict, Self::Release]),
-            Action::Cure(_) => Self::Cure,
-            Action::Requeue(_) => Self::Requeue,
-            Action::GiveBack(_) => Self::GiveBack,
-            Action::DeadLetter(_) => Self::DeadLetter,
-            Action::Replay(_) => Self::Replay,
-            Action::Delete(_) | Action::DeleteTree(_) => Self::Delete,
-            Action::Create(_) => Self::Create,
-            Action::SetData(_) => Self::SetData,
-            Action::SetAcl(_) => Self::SetAcl,
-            Action::Put(_) => Self::Put,
-            Action::Restore(_) => Self::Restore,
-            Action::Batch(batch) if batch.actions.is_empty() => Self::Other,
-            Action::Batch(batch) => {
-                return batch.actions.iter().flat_map(Self::for_action).collect();
-            }
-        }])
-    }
-}
+pub use zooscope_protocol::Permission;
 
 /// The paths that an action names, with their parents.
 pub fn named_paths(action: &Action) -> BTreeSet<ZnodePath> {
@@ -280,7 +155,8 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{SessionId, Target, Zxid};
+    use strum::IntoEnumIterator as _;
+    use zooscope_protocol::{Role, SessionId, Target, Zxid};
 
     use super::*;
 
@@ -298,17 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn permissions_are_defined_once() {
-        for permission in Permission::all() {
-            assert_eq!(DEFINITIONS[permission as usize].0, permission);
-            assert_eq!(Permission::from_name(permission.name()), Some(permission));
-        }
-
-        assert!(
-            Permission::all()
-                .filter(|each| each.writes())
-                .all(|each| each.min_role() > Role::Viewer)
-        );
+    fn viewers_have_no_permission_that_writes() {
+        let mut writing = Permission::iter().filter(|permission| permission.writes());
+        assert!(writing.all(|permission| permission.min_role() > Role::Viewer));
     }
 
     #[test]

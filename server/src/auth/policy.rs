@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use strum::IntoEnumIterator as _;
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{PathPattern, Role, ZnodePath, api};
 
@@ -127,19 +128,16 @@ impl Policy {
         }
         // `allow` and `require` apply only to writes.
         if !permission.writes() {
-            return permission
-                .check_role(role)
-                .map(|()| Requirements::default());
+            return check_role(permission, role).map(|()| Requirements::default());
         }
 
         match self.most_specific(cluster, path, |rule| rule.allow.is_some()) {
-            None => permission.check_role(role)?,
+            None => check_role(permission, role)?,
             Some(rule) if rule.allows(role, permission) => {}
             Some(rule) => {
                 let path = &rule.path;
-                let name = permission.name();
                 return Err(format!(
-                    "the rule for `{path}` does not allow `{name}` to the role {role}"
+                    "the rule for `{path}` does not allow `{permission}` to the role {role}"
                 ));
             }
         }
@@ -193,8 +191,7 @@ impl Policy {
         let rule = rules.find(|rule| rule.denies(role, permission))?;
         Some(format!(
             "the rule for `{}` denies `{}` to the role {role}",
-            rule.path,
-            permission.name()
+            rule.path, permission
         ))
     }
 
@@ -226,7 +223,7 @@ impl Policy {
             hidden: denied(Permission::View).collect(),
             masked: masks
                 .map(|mask| mask.path.clone())
-                .chain(denied(Permission::ViewData))
+                .chain(denied(Permission::Data))
                 .collect(),
         }
     }
@@ -234,8 +231,7 @@ impl Policy {
     /// Whether a role that may not see an item could see it as a dead letter, or read its path from the `origin` znode of the dead letter.
     pub fn exposes_dead_letter(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
         let dead_letter = origin.parent().unwrap_or_else(ZnodePath::root);
-        Role::ALL
-            .into_iter()
+        Role::iter()
             .map(|role| self.visibility(role, cluster))
             .any(|visibility| {
                 let reveals_path =
@@ -248,10 +244,21 @@ impl Policy {
     /// Whether a role may see everything in all clusters.
     pub fn is_unrestricted(&self, role: Role) -> bool {
         let hides = |rule: &Rule| {
-            rule.denies(role, Permission::View) || rule.denies(role, Permission::ViewData)
+            rule.denies(role, Permission::View) || rule.denies(role, Permission::Data)
         };
         !self.rules.iter().any(hides) && !self.masks.iter().any(|mask| role < mask.min_role)
     }
+}
+
+/// Compares with the default role. The refusal is always the same, so it doesn't reveal whether a rule for a hidden path exists.
+pub(super) fn check_role(permission: Permission, role: Role) -> Result<(), String> {
+    let needed = permission.min_role();
+    if role >= needed {
+        return Ok(());
+    }
+    Err(format!(
+        "`{permission}` needs the role {needed}; yours is {role}"
+    ))
 }
 
 #[cfg(test)]
@@ -267,8 +274,8 @@ mod tests {
 
     #[test]
     fn empty_policy_uses_default_roles() {
-        for permission in Permission::all() {
-            for role in Role::ALL {
+        for permission in Permission::iter() {
+            for role in Role::iter() {
                 let allowed = allows(&Policy::default(), role, permission, "/a");
                 assert_eq!(
                     allowed,
@@ -333,7 +340,7 @@ mod tests {
                     .check(*role, Permission::Release, cluster, &path)
                     .is_ok()
             };
-            Role::ALL.into_iter().filter(allowed).min()
+            Role::iter().filter(allowed).min()
         };
 
         assert_eq!(

@@ -205,7 +205,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
 fn describe(plan: &Plan, cluster: &str) -> String {
     let mut text = format!(
         "Plan: {} {} in cluster {cluster}\n",
-        plan.action.name(),
+        plan.action.kind(),
         cell(&plan.scope)
     );
     for znode in plan.deleted_znodes() {

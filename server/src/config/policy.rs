@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
+use strum::IntoEnumIterator as _;
 use zooscope_protocol::auth::{AuthMode, Role};
 use zooscope_protocol::path_pattern::glob_matches;
 
@@ -128,8 +129,10 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
             );
         }
 
-        let is_read_only =
-            |name: &&String| Permission::from_name(name).is_some_and(|named| !named.writes());
+        let is_read_only = |name: &&String| {
+            name.parse::<Permission>()
+                .is_ok_and(|named| !named.writes())
+        };
         if let Some(name) = names.iter().find(is_read_only) {
             return invalid(
                 key("allow"),
@@ -144,7 +147,7 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
         .transpose()?;
     let deny = by_role("deny", table.deny)?;
     let applies_to = match table.actions {
-        None => Permission::all().collect(),
+        None => Permission::iter().collect(),
         Some(names) => parse_permissions(&key("actions"), &names)?,
     };
 
@@ -185,12 +188,12 @@ fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
 
 fn parse_permissions(key: &str, names: &[String]) -> Result<BTreeSet<Permission>, Error> {
     if names.iter().any(|name| name == "*") {
-        return Ok(Permission::all().collect());
+        return Ok(Permission::iter().collect());
     }
 
     let parse = |name: &String| {
-        Permission::from_name(name).ok_or_else(|| {
-            let known: Vec<_> = Permission::all().map(Permission::name).collect();
+        name.parse::<Permission>().map_err(|_| {
+            let known: Vec<_> = Permission::iter().map(|known| known.to_string()).collect();
             Error::value(
                 key,
                 format!("`{name}` is not valid; write {}", known.join(", ")),

@@ -7,6 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use strum::IntoEnumIterator as _;
 use zooscope_protocol::api::{
     ApprovalRequired, ExecuteRequest, FreezeBody, PermissionBody, PermissionsBody, PlanBody,
     UserBody,
@@ -68,7 +69,7 @@ pub(super) async fn permissions(
     let principal = &context.principal;
     let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
 
-    let permissions = Permission::all().map(|permission| {
+    let permissions = Permission::iter().map(|permission| {
         // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
         let ignores_rules = is_hidden && !permission.writes();
         let paths = if ignores_rules {
@@ -79,7 +80,7 @@ pub(super) async fn permissions(
         let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
 
         PermissionBody {
-            permission: permission.name().to_owned(),
+            permission,
             allowed: check.is_ok(),
             denial_reason: check.as_ref().err().map(|refusal| refusal.to_string()),
             requirements: check.map(Into::into).unwrap_or_default(),

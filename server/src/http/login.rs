@@ -349,11 +349,7 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
 }
 
 fn redirect_to_login(app: &App, error: SignInError) -> Response {
-    Redirect::to(&with_base_path(
-        app,
-        &format!("/login?why={}", error.name()),
-    ))
-    .into_response()
+    Redirect::to(&with_base_path(app, &format!("/login?why={error}"))).into_response()
 }
 
 /// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.

@@ -6,7 +6,7 @@ use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::{Action, Bytes, Node, ZnodePath, Zxid};
+use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::ApiError;
@@ -219,7 +219,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
     let path = move || editor.fetched.value(|node| node.path.clone());
 
     let reason_of = move |node: &Node| {
-        let masked = || permissions.disabled_reason(node.path.as_str(), "data");
+        let masked = || permissions.disabled_reason(node.path.as_str(), Permission::Data);
         if !node.readable {
             return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
         }

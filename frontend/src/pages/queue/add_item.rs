@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
-use zooscope_protocol::{Action, Bytes, QueueKind};
+use zooscope_protocol::{Action, Bytes, Permission, QueueKind};
 
 use crate::components::{dynamic, guarded_button, input_dialog, segmented_control};
 use crate::format::{Draft, Encoding};
@@ -16,7 +16,7 @@ pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
     guarded_button(
         "put-button",
         "Add test item…",
-        move || context.action_disabled_reason("put"),
+        move || context.action_disabled_reason(Permission::Put),
         open,
     )
 }

@@ -1,9 +1,9 @@
 //! The filter of the items, and the bar with actions for the selected ones.
 
 use leptos::prelude::*;
-use zooscope_protocol::Item;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
+use zooscope_protocol::{Item, Permission};
 
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
@@ -74,8 +74,8 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         let button = |texts, action| bulk_button(context, texts, action);
         if is_dead_letter_queue.get() {
             return view! {
-                {button(["bulk-replay", "replay", "Put back…"], BulkAction::Replay {})}
-                {button(["bulk-delete", "delete", "Delete…"], BulkAction::Delete {})}
+                {button(("bulk-replay", Permission::Replay, "Put back…"), BulkAction::Replay {})}
+                {button(("bulk-delete", Permission::Delete, "Delete…"), BulkAction::Delete {})}
             }
             .into_any();
         }
@@ -95,11 +95,11 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         };
 
         view! {
-            {button(["bulk-requeue", "requeue", "Requeue…"], tail)}
-            {supports_delays.get().then(|| button(["bulk-now", "requeue", "Make available now…"], now))}
-            {button(["bulk-give_back", "give_back", "Return…"], back)}
-            {button(["bulk-dead_letter", "dead_letter", "Set aside…"], BulkAction::DeadLetter {})}
-            {button(["bulk-delete", "delete", "Delete…"], BulkAction::Delete {})}
+            {button(("bulk-requeue", Permission::Requeue, "Requeue…"), tail)}
+            {supports_delays.get().then(|| button(("bulk-now", Permission::Requeue, "Make available now…"), now))}
+            {button(("bulk-give_back", Permission::GiveBack, "Return…"), back)}
+            {button(("bulk-dead_letter", Permission::DeadLetter, "Set aside…"), BulkAction::DeadLetter {})}
+            {button(("bulk-delete", Permission::Delete, "Delete…"), BulkAction::Delete {})}
         }
         .into_any()
     };
@@ -124,7 +124,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
 
 fn bulk_button(
     context: QueueContext,
-    [testid, permission, label]: [&'static str; 3],
+    (testid, permission, label): (&'static str, Permission, &'static str),
     action: BulkAction,
 ) -> impl IntoView {
     let bulk_jobs = expect_context::<BulkJobs>();

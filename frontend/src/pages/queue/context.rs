@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{Item, Queue, QueueKind, Target, ZnodePath};
+use zooscope_protocol::{Item, Permission, Queue, QueueKind, Target, ZnodePath};
 
 use crate::state::{ClusterState, ViewHandle, expected_item};
 
@@ -103,7 +103,7 @@ impl QueueContext {
             .is_some_and(|queue| queue.kind == QueueKind::Delay)
     }
 
-    pub(crate) fn action_disabled_reason(self, permission: &str) -> Option<String> {
+    pub(crate) fn action_disabled_reason(self, permission: Permission) -> Option<String> {
         let common_reason = self
             .cluster
             .action_disabled_reason(self.path.read_value().as_str(), permission);

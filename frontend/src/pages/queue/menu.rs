@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
-use zooscope_protocol::{Action, Item, Target, Timestamp};
+use zooscope_protocol::{Action, Item, Permission, Target, Timestamp};
 
 use crate::components::{Icon, dialog_head, dynamic, icon, menu_choice, modal, name_text};
 use crate::pages::queue::context::QueueContext;
@@ -39,7 +39,7 @@ pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
 }
 
 /// Test ID, permission and label.
-type MenuEntry = [&'static str; 3];
+type MenuEntry = (&'static str, Permission, &'static str);
 
 fn menu_dialog(context: QueueContext, name: String) -> AnyView {
     let item_name = name.clone();
@@ -61,9 +61,13 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
         None => Some("No consumer has taken this item."),
     };
 
-    let delete = ["item-delete", "delete", "Delete…"];
+    let delete = ("item-delete", Permission::Delete, "Delete…");
     let body = if context.is_dead_letter_queue() {
-        let replay = ["item-replay", "replay", "Put back into its queue…"];
+        let replay = (
+            "item-replay",
+            Permission::Replay,
+            "Put back into its queue…",
+        );
         view! {
             {item_choice(context, item, replay, |_| None, |target| Some(Action::Replay(target)))}
             {item_choice(context, item, delete, |_| None, |target| Some(Action::Delete(target)))}
@@ -87,15 +91,15 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
         };
 
         view! {
-            {change(["item-tail", "requeue", "Move to the end…"], |target| Action::Requeue(target.into()))}
-            {change(["item-head", "requeue", "Move to the front…"], |target| {
+            {change(("item-tail", Permission::Requeue, "Move to the end…"), |target| Action::Requeue(target.into()))}
+            {change(("item-head", Permission::Requeue, "Move to the front…"), |target| {
                 Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() })
             })}
             {priority_choice(context, actionable)}
             {delay_choices(context, actionable)}
-            {give_back(["item-give_back", "give_back", "Return to its old position…"], ReturnPosition::Same)}
-            {give_back(["item-give_back-tail", "give_back", "Return to the end…"], ReturnPosition::Tail)}
-            {change(["item-dead_letter", "dead_letter", "Set aside…"], |target| {
+            {give_back(("item-give_back", Permission::GiveBack, "Return to its old position…"), ReturnPosition::Same)}
+            {give_back(("item-give_back-tail", Permission::GiveBack, "Return to the end…"), ReturnPosition::Tail)}
+            {change(("item-dead_letter", Permission::DeadLetter, "Set aside…"), |target| {
                 Action::DeadLetter(DeadLetter { target, to: None })
             })}
             {change(delete, Action::Delete)}
@@ -122,7 +126,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
 fn item_choice(
     context: QueueContext,
     item: Memo<Option<Item>>,
-    [testid, permission, label]: MenuEntry,
+    (testid, permission, label): MenuEntry,
     item_reason: impl Fn(&Item) -> Option<&'static str> + Send + Sync + 'static,
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
@@ -171,7 +175,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
         }
     };
 
-    let entry = ["item-priority", "requeue", "Change priority…"];
+    let entry = ("item-priority", Permission::Requeue, "Change priority…");
     let field = context.supports_priorities().then(|| {
         view! {
             <input
@@ -210,8 +214,8 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
         }
     };
 
-    let now_entry = ["item-now", "requeue", "Make available now…"];
-    let time_entry = ["item-time", "requeue", "Delay until this time…"];
+    let now_entry = ("item-now", Permission::Requeue, "Make available now…");
+    let time_entry = ("item-time", Permission::Requeue, "Delay until this time…");
 
     let due = |target: Target, due| {
         Some(Action::Requeue(Requeue {

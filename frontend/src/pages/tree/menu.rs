@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::{Action, Node, Target, View, ZnodePath};
+use zooscope_protocol::{Action, Node, Permission, Target, View, ZnodePath};
 
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::after_dialog_closes;
@@ -46,7 +46,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let close = move || dialogs.set(None);
 
     let disabled_reason =
-        move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
+        move |permission: Permission, own_reason: fn(&Node) -> Option<&'static str>| {
             Memo::new(move |_| {
                 let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
                 let own_reason = || match &*node.read() {
@@ -102,14 +102,14 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         <div class="card">
             {dialog_head(title, close)}
             <div class="item-choices">
-                {menu_choice("znode-create", "New child znode…", disabled_reason("create", ephemeral), create)}
+                {menu_choice("znode-create", "New child znode…", disabled_reason(Permission::Create, ephemeral), create)}
                 {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy)}
                 {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
-                {menu_choice("znode-delete", "Delete…", disabled_reason("delete", has_children), review(Action::Delete))}
+                {menu_choice("znode-delete", "Delete…", disabled_reason(Permission::Delete, has_children), review(Action::Delete))}
                 {menu_choice(
                     "znode-delete-tree",
                     "Delete with everything below…",
-                    disabled_reason("delete", is_empty),
+                    disabled_reason(Permission::Delete, is_empty),
                     review(Action::DeleteTree),
                 )}
             </div>

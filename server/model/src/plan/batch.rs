@@ -64,7 +64,7 @@ fn combine(
     draft.guards.push(Guard::EachAsSeen { compared });
     let mut known = BTreeSet::new();
     for action in actions {
-        if action.name() != first.name() {
+        if action.kind() != first.kind() {
             return Err(bad_request("the `actions` must have the same `type`"));
         }
         if action
@@ -124,7 +124,7 @@ fn check_action(action: &Action) -> Result<(), Refusal> {
         | Action::Delete(_) => Ok(()),
         other => Err(bad_request(format!(
             "`{}` cannot be part of a batch",
-            other.name()
+            other.kind()
         ))),
     }
 }

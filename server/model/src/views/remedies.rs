@@ -3,7 +3,7 @@
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
-use zooscope_protocol::{Action, Member, Plan, Refusal, RefusalCode, ZnodePath};
+use zooscope_protocol::{Action, Member, Plan, RefusalCode, ZnodePath};
 
 use crate::plan::{cures, plan};
 use crate::revision::Revision;

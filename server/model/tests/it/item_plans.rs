@@ -639,7 +639,7 @@ fn likely_and_system_queues_refuse_actions() {
             try_plan(&recorded, &action),
             Err(RefusalCode::NotAllowed),
             "{}",
-            action.name()
+            action.kind()
         );
     }
 

@@ -1,0 +1,133 @@
+//! Permissions and their default roles.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use strum::{Display, EnumIter, EnumString};
+
+use crate::{Action, Role};
+
+/// A right that the policy can allow or deny. JSON has the same names as the configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(Display, EnumIter, EnumString)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Permission {
+    /// See that a znode exists, and its locks and queues.
+    View,
+    /// See the data of a znode.
+    Data,
+    Release,
+    Revoke,
+    Evict,
+    Cure,
+    Requeue,
+    GiveBack,
+    DeadLetter,
+    Replay,
+    /// Delete a znode or a subtree.
+    Delete,
+    Put,
+    Restore,
+    Create,
+    SetData,
+    SetAcl,
+    /// Only an empty batch needs it. The name stays valid in configurations.
+    Other,
+    DeclareRecipe,
+    TryRecipe,
+    Freeze,
+    Unfreeze,
+    Approve,
+    /// Read the audit entries of other users.
+    ReadAudit,
+    /// Stop the alerts of an incident for a while.
+    Mute,
+}
+
+impl Permission {
+    /// The lowest role that has the permission where no rule says otherwise.
+    pub fn min_role(self) -> Role {
+        match self {
+            Self::View | Self::Data => Role::Viewer,
+            Self::Release
+            | Self::Revoke
+            | Self::Evict
+            | Self::Cure
+            | Self::Requeue
+            | Self::GiveBack
+            | Self::DeadLetter
+            | Self::Replay
+            | Self::TryRecipe
+            | Self::Freeze
+            | Self::Mute => Role::Operator,
+            Self::Delete
+            | Self::Put
+            | Self::Restore
+            | Self::Create
+            | Self::SetData
+            | Self::SetAcl
+            | Self::Other
+            | Self::DeclareRecipe
+            | Self::Unfreeze
+            | Self::Approve
+            | Self::ReadAudit => Role::Admin,
+        }
+    }
+
+    /// Whether it writes to ZooKeeper.
+    pub fn writes(self) -> bool {
+        match self {
+            Self::Release
+            | Self::Revoke
+            | Self::Evict
+            | Self::Cure
+            | Self::Requeue
+            | Self::GiveBack
+            | Self::DeadLetter
+            | Self::Replay
+            | Self::Delete
+            | Self::Put
+            | Self::Restore
+            | Self::Create
+            | Self::SetData
+            | Self::SetAcl
+            | Self::Other => true,
+            Self::View
+            | Self::Data
+            | Self::DeclareRecipe
+            | Self::TryRecipe
+            | Self::Freeze
+            | Self::Unfreeze
+            | Self::Approve
+            | Self::ReadAudit
+            | Self::Mute => false,
+        }
+    }
+
+    /// The permissions that an action needs.
+    pub fn for_action(action: &Action) -> BTreeSet<Self> {
+        BTreeSet::from([match action {
+            Action::Release(_) => Self::Release,
+            Action::Revoke(_) => Self::Revoke,
+            // Evicting a session releases its locks.
+            Action::Evict(_) => return BTreeSet::from([Self::Evict, Self::Release]),
+            Action::Cure(_) => Self::Cure,
+            Action::Requeue(_) => Self::Requeue,
+            Action::GiveBack(_) => Self::GiveBack,
+            Action::DeadLetter(_) => Self::DeadLetter,
+            Action::Replay(_) => Self::Replay,
+            Action::Delete(_) | Action::DeleteTree(_) => Self::Delete,
+            Action::Create(_) => Self::Create,
+            Action::SetData(_) => Self::SetData,
+            Action::SetAcl(_) => Self::SetAcl,
+            Action::Put(_) => Self::Put,
+            Action::Restore(_) => Self::Restore,
+            Action::Batch(batch) if batch.actions.is_empty() => Self::Other,
+            Action::Batch(batch) => {
+                return batch.actions.iter().flat_map(Self::for_action).collect();
+            }
+        }])
+    }
+}
