@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crate::action::{CreateMode, ReturnPosition};
-use crate::{ActionKind, AuthMode, Permission, Role};
+use crate::{ActionKind, AuthMode, Permission, RefusalCode, Role};
 use crate::{
     LockKind, LockMode, PathPattern, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid,
 };
@@ -78,7 +78,7 @@ macro_rules! nothing_to_redact {
 pub(crate) use nothing_to_redact;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
-nothing_to_redact!(ActionKind, AuthMode, Permission, Role);
+nothing_to_redact!(ActionKind, AuthMode, Permission, RefusalCode, Role);
 nothing_to_redact!(SessionId, Timestamp, Zxid);
 nothing_to_redact!(CreateMode, ReturnPosition);
 nothing_to_redact!(LockKind, LockMode, QueueKind, Severity);

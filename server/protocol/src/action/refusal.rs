@@ -37,11 +37,29 @@ macro_rules! reasons {
     };
 }
 
+mod access;
 mod code;
+mod execution;
+mod origin;
 mod plan;
+mod read;
+mod request;
+mod restore;
+mod sign_in;
+mod stream;
+mod transaction;
 
+pub use access::{AccessRefusal, AccessRefusalKind};
 pub use code::RefusalCode;
+pub use execution::{ExecutionRefusal, ExecutionRefusalKind};
+pub use origin::{OriginRefusal, OriginRefusalKind};
 pub use plan::{PlanRefusal, PlanRefusalKind};
+pub use read::{ReadRefusal, ReadRefusalKind};
+pub use request::{RequestRefusal, RequestRefusalKind};
+pub use restore::{RestoreRefusal, RestoreRefusalKind};
+pub use sign_in::{SignInRefusal, SignInRefusalKind};
+pub use stream::{StreamRefusal, StreamRefusalKind};
+pub use transaction::{TransactionRefusal, TransactionRefusalKind};
 
 /// Declares [`Reason`], with one variant for each group of reasons.
 macro_rules! reason_groups {
@@ -83,7 +101,18 @@ macro_rules! reason_groups {
     };
 }
 
-reason_groups!(Plan(PlanRefusal));
+reason_groups!(
+    Plan(PlanRefusal),
+    Request(RequestRefusal),
+    Stream(StreamRefusal),
+    Read(ReadRefusal),
+    Origin(OriginRefusal),
+    SignIn(SignInRefusal),
+    Access(AccessRefusal),
+    Restore(RestoreRefusal),
+    Execution(ExecutionRefusal),
+    Transaction(TransactionRefusal)
+);
 
 /// Why a request or an action was refused. Nothing was changed. `Display` gives the reason and what to do.
 ///

@@ -11,6 +11,7 @@ use crate::{SessionId, ZnodePath};
 mod effect;
 mod guard;
 mod plan_refusal;
+mod refusal;
 mod warning;
 
 const ROOT: &str = "/shop";

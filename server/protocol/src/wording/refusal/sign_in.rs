@@ -1,0 +1,46 @@
+//! Why a user is not authenticated.
+
+use crate::action::refusal::SignInRefusal;
+use crate::wording::Wording;
+
+impl Wording for SignInRefusal {
+    fn sentence(&self) -> String {
+        let sentence = match self {
+            Self::Anonymous => "sign in first",
+            Self::KeyNeeded => {
+                "open the newest link that Zooscope has printed, in its terminal or in the log of its container; each link works once"
+            }
+            Self::TokenAndCookie => "send either a token or a session cookie, not both",
+            Self::TokenUnknown => "the token is unknown or has expired",
+            Self::NoProxyRole => {
+                "you have no role here; see `auth.proxy.roles` in the configuration"
+            }
+            Self::PasswordsDisabled { mode } => {
+                &format!("password login is disabled; `auth.mode` is {mode}")
+            }
+            Self::WrongPassword => "wrong name or password",
+            Self::TooManyWrongPasswords { wait_seconds } => {
+                &format!("too many wrong passwords; try again in {wait_seconds} s")
+            }
+            Self::TooManySignIns => "too many users are signing in at once; try again in a moment",
+            Self::ReloadedDuringSignIn => {
+                "the configuration was reloaded while you signed in; sign in again"
+            }
+            Self::StepUpAtProvider => "sign in again at the provider: GET /oidc/start?again=true",
+            Self::StepUpWithoutPassword => "users have no passwords here",
+            Self::NoSuchSignIn => "you have no such session; it may have ended already",
+            Self::NoProvider => "no OpenID provider is configured",
+            Self::ForeignReturnPath => {
+                "`back` must be a page of this console, for example /c/prod/locks"
+            }
+            Self::ProviderLoginFailed { error } => error.text(),
+            Self::ProviderKeysUnreachable => {
+                "cannot fetch the provider's keys; see the server's log"
+            }
+            Self::LogoutTokenMissing => "send a form with `logout_token`",
+            Self::LogoutTokenInvalid => "the logout token is not valid",
+            Self::TooManyLogouts => "too many logout requests; try again in a moment",
+        };
+        sentence.to_owned()
+    }
+}

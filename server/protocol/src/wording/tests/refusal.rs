@@ -1,0 +1,369 @@
+use std::fmt::Display;
+
+use strum::IntoEnumIterator;
+
+use super::{assert_sentences, path, session};
+use crate::fact::{Fact, Verbatim};
+use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
+
+/// Also checks that JSON returns each reason to its own group, which fails if two groups use the same name.
+pub(super) fn assert_refusals<F>(kind: &str, examples: Vec<F>)
+where
+    F: Fact<Code: IntoEnumIterator + Display> + Into<Refusal>,
+{
+    for refusal in examples.iter().cloned().map(Into::<Refusal>::into) {
+        let json = serde_json::to_value(&refusal).unwrap();
+        assert_eq!(json["code"], refusal.code.to_string());
+        assert_eq!(json["detail"], refusal.to_string());
+
+        let from_json: Refusal = serde_json::from_value(json).unwrap();
+        assert_eq!(from_json.reason(), refusal.reason());
+
+        // The site decodes these bytes without a field for the fact.
+        let bytes = postcard::to_stdvec(&refusal).unwrap();
+        assert_eq!(
+            bytes,
+            postcard::to_stdvec(&(refusal.code, refusal.to_string())).unwrap()
+        );
+        assert_eq!(postcard::from_bytes::<Refusal>(&bytes).unwrap(), refusal);
+    }
+
+    assert_sentences(kind, examples);
+}
+
+#[test]
+fn request_refusals() {
+    use crate::action::refusal::RequestRefusal::*;
+
+    let examples = vec![
+        UnknownRoute,
+        UnsupportedMethod,
+        NoClusterInPath,
+        InvalidQuery {
+            error: Verbatim::new("unknown field `limt`"),
+        },
+        InvalidParameter {
+            name: Verbatim::new("session"),
+            error: Verbatim::new("it is not hexadecimal"),
+        },
+        InvalidPath {
+            error: Verbatim::new("a znode path must start with '/'"),
+        },
+        InvalidLimit { max: 1000 },
+        ParameterTooLong {
+            name: Verbatim::new("who"),
+            max_chars: 200,
+        },
+        SearchTooLong { max_bytes: 1000 },
+        TooManyBytes { max: 65_536 },
+        EmptyTimeRange,
+        MuteTooLong {
+            max_minutes: 10_080,
+        },
+        InvalidReason,
+        BodyTooLarge {
+            max_bytes: 2_097_152,
+        },
+        BodyNotJson,
+        InvalidBody {
+            error: Verbatim::new("missing field `reason`"),
+        },
+        FormatOutsideExport,
+        NoExportFormat,
+        PagedExport,
+        InvalidAuditKind,
+        InvalidAuditOutcome,
+        InvalidRecipe {
+            key: Verbatim::new("path"),
+            error: Verbatim::new("it must start with '/'"),
+        },
+        RecipeNameTaken,
+        RecipeInConfiguration,
+        TooManySearches,
+        TooManyExports,
+        InternalError,
+    ];
+    assert_refusals("request_refusals", examples);
+}
+
+#[test]
+fn stream_refusals() {
+    use crate::action::refusal::StreamRefusal::*;
+
+    let examples = vec![
+        NoHandshake {
+            error: Verbatim::new("`Upgrade` is missing"),
+        },
+        InvalidFrame {
+            error: Verbatim::new("not a frame of zooscope.v1"),
+        },
+        TooManySubscriptions { max: 64 },
+        ViewNotRecorded,
+        InvalidViewLimit { max: 1000 },
+        ViewQueryTooLong { max_bytes: 1000 },
+    ];
+    assert_refusals("stream_refusals", examples);
+}
+
+#[test]
+fn read_refusals() {
+    use crate::action::refusal::ReadRefusal::*;
+
+    let examples = vec![
+        NoSuchCluster {
+            cluster: Verbatim::new("staging"),
+        },
+        NoSuchZnode {
+            path: Verbatim::new("/app/config"),
+        },
+        NoSuchLock {
+            path: Verbatim::new("/app/config"),
+        },
+        NoSuchQueue {
+            path: Verbatim::new("/app/config"),
+        },
+        LockUnreadable {
+            path: Verbatim::new("/app/config"),
+        },
+        QueueUnreadable {
+            path: Verbatim::new("/app/config"),
+        },
+        ZnodeDeleted,
+        ZnodeUnreadable,
+        DataMasked {
+            path: Verbatim::new("/app/config"),
+        },
+        ReadFailed {
+            code: RefusalCode::Unreachable,
+            error: Verbatim::new("ZooKeeper does not answer"),
+        },
+        MirrorOutdated,
+        NoSuchSession { session: session() },
+        NoSuchIncident,
+        NoSuchRecipe,
+        NoSuchAuditAction,
+        AuditUnreadable,
+        LockNotRecorded {
+            path: Verbatim::new("/app/config"),
+        },
+        TooManyClients,
+        TimeInFuture,
+        MomentNotWritten,
+        BeforeRecording {
+            since: Timestamp(1_800_000_000_000),
+        },
+        RecordingEmpty,
+        RecordingDisabled,
+        RecordingDamaged,
+        RecordingUnreadable,
+    ];
+    assert_refusals("read_refusals", examples);
+}
+
+#[test]
+fn origin_refusals() {
+    use crate::action::refusal::OriginRefusal::*;
+
+    let examples = vec![
+        HostMissing,
+        HostAmbiguous,
+        HostUnknown,
+        Unencrypted,
+        ForeignStream,
+        ForeignChange,
+        ForeignExport,
+        CsrfHeaderMissing,
+        ProxyBypassed,
+        ProxyHeaderLookalike,
+        ProxySecretMissing,
+        ProxyUserMissing,
+        ProxyUserInvalid,
+        ProxyGroupsAmbiguous,
+    ];
+    assert_refusals("origin_refusals", examples);
+}
+
+#[test]
+fn sign_in_refusals() {
+    use crate::action::refusal::SignInRefusal::*;
+
+    let examples = vec![
+        Anonymous,
+        KeyNeeded,
+        TokenAndCookie,
+        TokenUnknown,
+        NoProxyRole,
+        PasswordsDisabled {
+            mode: AuthMode::Proxy,
+        },
+        WrongPassword,
+        TooManyWrongPasswords { wait_seconds: 30 },
+        TooManySignIns,
+        ReloadedDuringSignIn,
+        StepUpAtProvider,
+        StepUpWithoutPassword,
+        NoSuchSignIn,
+        NoProvider,
+        ForeignReturnPath,
+        ProviderLoginFailed {
+            error: Verbatim::new("the token has expired"),
+        },
+        ProviderKeysUnreachable,
+        LogoutTokenMissing,
+        LogoutTokenInvalid,
+        TooManyLogouts,
+    ];
+    assert_refusals("sign_in_refusals", examples);
+}
+
+#[test]
+fn access_refusals() {
+    use crate::action::refusal::AccessRefusal::*;
+
+    let examples = vec![
+        RoleTooLow {
+            permission: Permission::Delete,
+            role: Role::Operator,
+            needed: Role::Admin,
+        },
+        RuleDenies {
+            rule: Verbatim::new("/app/**"),
+            permission: Permission::Delete,
+            role: Role::Operator,
+        },
+        RuleDoesNotAllow {
+            rule: Verbatim::new("/app/**"),
+            permission: Permission::Delete,
+            role: Role::Operator,
+        },
+        PathsHidden {
+            role: Role::Operator,
+        },
+        RulesDiffer,
+        DeadLetterExposed {
+            directory: path("dead"),
+        },
+        ReadOnlyMode,
+        ActionsFrozen {
+            by: Verbatim::new("ann"),
+            at: Timestamp(1_800_000_000_000),
+            reason: Verbatim::new("a migration"),
+        },
+        ReasonRequired,
+        TicketRequired {
+            pattern: Verbatim::new("OPS-*"),
+        },
+        ConfirmationRequired,
+        StepUpRequired {
+            max_age_seconds: 300,
+        },
+        ApprovalRequired,
+        RateExceeded {
+            max_actions: 3,
+            period_seconds: 600,
+            wait_seconds: 42,
+        },
+    ];
+    assert_refusals("access_refusals", examples);
+}
+
+#[test]
+fn restore_refusals() {
+    use crate::action::refusal::RestoreRefusal::*;
+
+    let examples = vec![
+        ActionNotLogged,
+        ActionInOtherCluster,
+        ActionNotDone,
+        NothingSaved,
+        RestoredAlready,
+        RestoreRunning,
+    ];
+    assert_refusals("restore_refusals", examples);
+}
+
+#[test]
+fn execution_refusals() {
+    use crate::action::refusal::ExecutionRefusal::*;
+
+    let examples = vec![
+        AuditUnwritable,
+        PermitForOtherPaths,
+        IdentityMissing,
+        ZnodeVanished,
+        VersionOutdated,
+        IdentityChanged {
+            path: path("jobs/entry-0000000003"),
+        },
+        ParentRecreated { path: path("jobs") },
+        ParentBusy { path: path("jobs") },
+        AclOutdated {
+            path: path("config"),
+        },
+        DataIdentical {
+            path: path("config"),
+        },
+        AclForbids,
+        ReadPermissionNeeded {
+            path: path("config"),
+        },
+        WritePermissionNeeded { path: path("jobs") },
+        AclIncomplete { path: path("jobs") },
+        TransactionTooLarge {
+            bytes: 1_200_000,
+            max_bytes: 1_044_480,
+        },
+        TooLargeToSave {
+            path: path("config"),
+            max_kib: 1024,
+        },
+        OriginTooLong,
+        ItemNeverFree { seconds: 15 },
+        QueueChanged,
+        RequestFailed {
+            code: RefusalCode::Overloaded,
+            error: Verbatim::new("ZooKeeper is overloaded"),
+        },
+        NotCommitted,
+        LikelyNotCommitted {
+            path: path("config"),
+        },
+        AclNotReplaced,
+        AclOutcomeUnknown,
+    ];
+    assert_refusals("execution_refusals", examples);
+}
+
+#[test]
+fn transaction_refusals() {
+    use crate::action::refusal::TransactionRefusal::*;
+
+    let examples = vec![
+        TakenAtCommit {
+            path: path("jobs/locks/entry-0000000003"),
+        },
+        ExistsAtCommit {
+            path: path("config"),
+        },
+        ChangedAtCommit {
+            path: path("config"),
+        },
+        NewChildAtCommit {
+            path: path("config"),
+        },
+        WriteForbidden {
+            path: path("config"),
+        },
+        SequenceExhausted {
+            path: path("jobs/entry-"),
+        },
+        TtlUnsupported,
+        ContainerUnsupported,
+        WriteFailed {
+            path: path("config"),
+            code: RefusalCode::QuotaExceeded,
+            error: Verbatim::new("a hard quota is full"),
+        },
+    ];
+    assert_refusals("transaction_refusals", examples);
+}
