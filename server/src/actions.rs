@@ -22,7 +22,10 @@ use std::time::Duration;
 use zooscope_cluster::Mirror;
 use zooscope_model::Revision;
 use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
-use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody};
+use zooscope_protocol::api::{
+    ApprovalBody, AuditDetail, AuditKind, AuditOutcome, ExecuteRequest, PlanBody,
+};
+use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role};
 
 pub use executor::resolve_open_actions;
@@ -210,7 +213,12 @@ impl ActionContext {
         let (permit, approved_by) = self.authorize(&plan, request).await?;
         let audit_id = commit_marker::operation_id(self.name(), &plan.digest, key);
         let mut execution = Execution::new(self, plan, permit, request, &audit_id).await?;
-        execution.entry.detail = approved_by.map(|by| format!("approved by {by}"));
+        execution.entry.detail = approved_by.map(|user| {
+            AuditDetail::ApprovedBy {
+                user: Verbatim::new(user),
+            }
+            .into()
+        });
         Ok(execution.run(self).await?)
     }
 
@@ -297,14 +305,14 @@ impl ActionContext {
             Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
                 let (body, is_new) = self.actions.approvals.request(principal, approval)?;
                 if is_new {
-                    let detail = format!(
-                        "request approval of {} ({}): {reason}",
-                        plan.action.kind(),
-                        plan.digest
-                    );
+                    let detail = AuditDetail::ApprovalRequested {
+                        action: plan.action.kind(),
+                        digest: Verbatim::new(&plan.digest),
+                        reason: Verbatim::new(reason),
+                    };
                     let event = app
                         .audit
-                        .record_event_intent(principal, "approval", detail)
+                        .record_event_intent(principal, AuditKind::Approval, detail)
                         .await?;
                     app.audit.record_event_outcome(event, None).await;
                 }
@@ -392,15 +400,17 @@ impl ActionContext {
 
         let Some(last) = last else { return result };
 
-        match last.outcome.as_deref() {
-            Some("done") => ExecutionResult {
+        match last.outcome {
+            Some(AuditOutcome::Done) => ExecutionResult {
                 outcome: Outcome::Done,
                 ..result
             },
-            Some("refused") => {
-                let mut detail = last.detail.unwrap_or_default();
-                self.visible_revision().redact_text(None, &mut detail);
-                let refusal = Refusal::new(RefusalCode::Unreachable, detail);
+            Some(AuditOutcome::Refused) => {
+                let mut refusal = match last.detail.as_ref().and_then(Statement::fact) {
+                    Some(AuditDetail::Refused { refusal }) => refusal.clone(),
+                    _ => transaction::not_committed(),
+                };
+                refusal.edit_text(|text| self.visible_revision().redact_text(None, text));
 
                 ExecutionResult {
                     outcome: Outcome::Refused,

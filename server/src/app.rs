@@ -9,7 +9,7 @@ use zooscope_cluster::{
     ChangeReceiver, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
 };
 use zooscope_model::Record;
-use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::api::{AuditKind, JournalPage};
 use zooscope_protocol::history::{
     ContentionMap, Direction, LockTimeline, RecordedPeriod, RecordingGap,
 };
@@ -80,7 +80,7 @@ impl AppState {
         &self,
         principal: &Principal,
         permission: Permission,
-        kind: &'static str,
+        kind: AuditKind,
     ) -> Result<(), Refusal> {
         let checked = self.authorizer.check_at(principal, permission, None, "*");
         self.audit

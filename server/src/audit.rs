@@ -5,6 +5,7 @@
 mod archive;
 mod entry;
 mod filter;
+mod legacy;
 mod redact;
 mod store;
 mod verify;
@@ -16,12 +17,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
+use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase};
-use zooscope_protocol::{Plan, Refusal, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::action::{Confirmation, Prompt};
+use zooscope_protocol::api::{
+    AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
+};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
 
 pub use entry::{Author, new_action};
-pub use filter::Filter;
+pub use filter::{Filter, OutcomeFilter};
 pub use store::ZnodeSnapshot;
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
@@ -74,23 +80,40 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// The detail of an intent whose transaction has no commit marker. Recovery looks for this text, so it must not change.
-pub const NO_MARKER_DETAIL: &str =
-    "without a marker: the console may not write below /zooscope/ops";
-
-/// The `detail` that identifies the intents of a bulk job.
-pub fn job_detail(job: &str) -> String {
-    format!("part of the bulk job {job}")
+/// A summary with user, action, outcome and reason.
+pub fn describe_action(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> String {
+    let outcome = outcome.map_or("running", Into::into);
+    let detail = || entry.detail.as_ref().map(ToString::to_string);
+    let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
+    format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)
 }
 
-/// A summary with user, action, outcome and reason.
-pub fn describe_action(entry: &AuditEntry, outcome: &str) -> String {
-    let reason = entry
-        .reason
-        .as_deref()
-        .or(entry.detail.as_deref())
-        .unwrap_or_default();
-    format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)
+/// The plan of an intent without its messages and its confirmation, which another version may have written. `None` for other
+/// entries, and if the steps cannot be decoded.
+pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {
+    let plan = entry.plan.as_ref()?;
+    Some(Plan {
+        digest: plan_field(plan, "digest")?,
+        action: plan_field(plan, "action")?,
+        scope: plan_field(plan, "scope")?,
+        steps: plan_field(plan, "steps")?,
+        identities: plan_field(plan, "identities")?,
+        guards: Vec::new(),
+        warnings: Vec::new(),
+        effects: Vec::new(),
+        excluded: Vec::new(),
+        confirm: Confirmation::by_name(Prompt::Unknown, ""),
+    })
+}
+
+fn plan_field<T: DeserializeOwned>(plan: &serde_json::Value, name: &str) -> Option<T> {
+    T::deserialize(plan.get(name)?).ok()
+}
+
+/// The detail for a change of the console's own settings that failed.
+pub fn failure(error: &impl std::fmt::Display) -> AuditDetail {
+    let error = Verbatim::new(error.to_string());
+    AuditDetail::Failed { error }
 }
 
 const MAX_ENTRIES_PER_ACTION: usize = 1_000;
@@ -112,12 +135,19 @@ impl AuditLog {
 
     /// Records an action before it starts. If this fails, the action must not start.
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
+        // ZooKeeper has no transactions for ACLs.
+        let replaces_acls = plan
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::SetAcl { .. }));
+
         // Plans can always be serialised.
         let plan = serde_json::to_value(redact_plan(plan.clone(), &self.config)).ok();
         let entry = AuditEntry {
             at: clock::now(),
             phase: AuditPhase::Intent,
             plan,
+            has_marker: Some(!replaces_acls),
             ..action.clone()
         };
         self.append(entry).await
@@ -135,15 +165,16 @@ impl AuditLog {
             return Err(AuditError::TooLarge(snapshot.path.clone()));
         }
 
-        let detail = match snapshots.as_slice() {
-            [snapshot] => format!("`{}` was saved", snapshot.path),
-            snapshots => format!("{} znodes were saved", snapshots.len()),
+        let detail = AuditDetail::ZnodesSaved {
+            count: snapshots.len() as u64,
+            first: snapshots.first().map(|snapshot| (&snapshot.path).into()),
         };
 
         let entry = |intent| AuditEntry {
             phase: AuditPhase::Snapshot,
             plan: None,
-            detail: Some(detail),
+            has_marker: None,
+            detail: Some(detail.into()),
             ..intent
         };
         self.append_to_action(audit_id, entry, snapshots).await
@@ -167,7 +198,7 @@ impl AuditLog {
     /// Records that the transaction of an action has no commit marker, before it is sent.
     pub async fn record_missing_marker(&self, audit_id: &str) -> Result<(), AuditError> {
         let entry = |intent| AuditEntry {
-            detail: Some(NO_MARKER_DETAIL.to_owned()),
+            has_marker: Some(false),
             ..intent
         };
         self.append_to_action(audit_id, entry, Vec::new()).await
@@ -196,21 +227,22 @@ impl AuditLog {
         self.run_blocking(append).await
     }
 
-    /// Records how an action ended: `done`, `refused` or `unknown`.
+    /// Records how an action ended.
     pub async fn record_outcome(
         &self,
         action: &AuditEntry,
-        outcome: &str,
-        detail: Option<String>,
+        outcome: AuditOutcome,
+        detail: Option<Statement<AuditDetail>>,
         created: Option<&ZnodePath>,
     ) -> Result<(), AuditError> {
         let entry = AuditEntry {
             at: clock::now(),
             phase: AuditPhase::Outcome,
-            outcome: Some(outcome.to_owned()),
+            outcome: Some(outcome),
             detail,
             created: created.map(ToString::to_string),
             plan: None,
+            has_marker: None,
             ..action.clone()
         };
         self.append(entry).await
@@ -239,32 +271,48 @@ impl AuditLog {
     pub async fn record_event_intent(
         &self,
         author: impl Into<Author>,
-        kind: &str,
-        detail: String,
+        kind: AuditKind,
+        detail: AuditDetail,
     ) -> Result<AuditEntry, Refusal> {
         let event = AuditEntry {
-            detail: Some(detail),
+            detail: Some(detail.into()),
             ..new_event(author, kind, None, None)
         };
         self.append(event.clone()).await?;
         Ok(event)
     }
 
-    /// Records whether the change was made; `error` is the reason if it was not.
-    pub async fn record_event_outcome(&self, event: AuditEntry, error: Option<String>) {
-        let outcome = if error.is_some() { "refused" } else { "done" };
-        let detail = error.or_else(|| event.detail.clone());
+    /// Records whether the change was made; `failure` is the reason if it was not.
+    pub async fn record_event_outcome(&self, event: AuditEntry, failure: Option<AuditDetail>) {
+        let (outcome, detail) = match failure {
+            Some(failure) => (AuditOutcome::Refused, Some(failure.into())),
+            None => (AuditOutcome::Done, event.detail.clone()),
+        };
         self.finish_event(&event, outcome, detail).await;
     }
 
     /// Records a completed event.
-    pub async fn record_event(&self, author: impl Into<Author>, kind: &str, detail: String) {
-        self.finish_event(&new_event(author, kind, None, None), "done", Some(detail))
-            .await;
+    pub async fn record_event(
+        &self,
+        author: impl Into<Author>,
+        kind: AuditKind,
+        detail: AuditDetail,
+    ) {
+        self.finish_event(
+            &new_event(author, kind, None, None),
+            AuditOutcome::Done,
+            Some(detail.into()),
+        )
+        .await;
     }
 
     /// Errors are only logged, because the event cannot be undone.
-    async fn finish_event(&self, event: &AuditEntry, outcome: &str, detail: Option<String>) {
+    async fn finish_event(
+        &self,
+        event: &AuditEntry,
+        outcome: AuditOutcome,
+        detail: Option<Statement<AuditDetail>>,
+    ) {
         if let Err(error) = self.record_outcome(event, outcome, detail, None).await {
             tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "an outcome is not in the audit log");
         }
@@ -274,14 +322,14 @@ impl AuditLog {
     pub async fn record_cluster_event(
         &self,
         principal: &Principal,
-        kind: &str,
+        kind: AuditKind,
         cluster: &str,
         path: Option<&ZnodePath>,
-        detail: String,
+        detail: AuditDetail,
     ) -> Result<(), Refusal> {
         let event = new_event(principal, kind, Some(cluster), path);
         Ok(self
-            .record_outcome(&event, "done", Some(detail), None)
+            .record_outcome(&event, AuditOutcome::Done, Some(detail.into()), None)
             .await?)
     }
 
@@ -289,28 +337,29 @@ impl AuditLog {
     pub async fn record_denial(
         &self,
         author: impl Into<Author>,
-        kind: &str,
+        kind: AuditKind,
         cluster: Option<&str>,
         path: Option<&ZnodePath>,
-        reason: String,
+        refusal: Refusal,
     ) {
         let event = new_event(author, kind, cluster, path);
         let Some(suppressed) = self.denial_limit.lock().admit(event.at) else {
             return;
         };
 
-        let detail = match suppressed {
-            0 => reason,
-            suppressed => format!("{reason}; {suppressed} earlier denials were not recorded"),
+        let detail = AuditDetail::Denied {
+            refusal,
+            suppressed,
         };
-        self.finish_event(&event, "denied", Some(detail)).await;
+        self.finish_event(&event, AuditOutcome::Denied, Some(detail.into()))
+            .await;
     }
 
     /// Returns the result, and records it if a permission is missing.
     pub async fn record_if_denied<T>(
         &self,
         principal: &Principal,
-        kind: &str,
+        kind: AuditKind,
         cluster: Option<&str>,
         path: Option<&ZnodePath>,
         result: Result<T, Refusal>,
@@ -318,7 +367,7 @@ impl AuditLog {
         if let Err(refusal) = &result
             && refusal.code == RefusalCode::Forbidden
         {
-            self.record_denial(principal, kind, cluster, path, refusal.to_string())
+            self.record_denial(principal, kind, cluster, path, refusal.clone())
                 .await;
         }
 
@@ -330,11 +379,9 @@ impl AuditLog {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq) ORDER BY seq";
         for event in self.query(sql, ()).await? {
-            let detail = event.detail.as_deref().unwrap_or_default();
-            let detail = format!(
-                "the server stopped during this change; check whether it was made: {detail}"
-            );
-            self.record_outcome(&event, "unknown", Some(detail), None)
+            let change = event.detail.clone().map(Box::new);
+            let detail = AuditDetail::Interrupted { change };
+            self.record_outcome(&event, AuditOutcome::Unknown, Some(detail.into()), None)
                 .await?;
         }
 
@@ -387,10 +434,11 @@ impl AuditLog {
     /// The outcomes of all transactions of a bulk job that changed znodes and saved them first, the newest first.
     pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log WHERE outcome = 'done'
-                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND detail = ?)
+                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND (job = ? OR format IS NULL AND detail = ?))
                        AND EXISTS (SELECT 1 FROM log AS saved WHERE saved.audit_id = log.audit_id AND saved.images IS NOT NULL)
                    ORDER BY seq DESC";
-        self.query(sql, [job_detail(job)]).await
+        self.query(sql, [job.to_owned(), legacy::job_detail(job)])
+            .await
     }
 
     /// The znodes that an action saved, with all of their data.

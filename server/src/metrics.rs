@@ -6,7 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use zooscope_cluster::QueryCounts;
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::api::{AuditEntry, AuditOutcome};
 
 pub type Labels = Vec<(&'static str, String)>;
 
@@ -24,13 +24,13 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    pub fn count_action(&self, entry: &AuditEntry, outcome: &str) {
+    pub fn count_action(&self, entry: &AuditEntry, outcome: AuditOutcome) {
         let cluster = entry.cluster.clone();
-        let kind = entry.kind.clone();
+        let kind = entry.kind.to_string();
         let labels = vec![
             ("cluster", cluster),
             ("kind", kind),
-            ("outcome", outcome.to_owned()),
+            ("outcome", outcome.to_string()),
         ];
         self.actions.get_or_create(&labels).inc();
     }

@@ -4,10 +4,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::fact::Verbatim;
 
 use crate::actions::Actions;
 use crate::app::App;
-use crate::audit::Author;
+use crate::audit::{self, Author};
 use crate::config::Config;
 use crate::config::policy::check_clusters;
 use crate::telemetry::error_chain;
@@ -52,13 +54,12 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
 
     let needs_restart = settings_needing_restart(&app.config, &config);
     let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
-    let detail = format!(
-        "take users, tokens, roles and rules from the configuration {}",
-        config.hash
-    );
+    let detail = AuditDetail::ConfigurationReloaded {
+        hash: Verbatim::new(&config.hash),
+    };
     let entry = app
         .audit
-        .record_event_intent(author, "configuration", detail)
+        .record_event_intent(author, AuditKind::Configuration, detail)
         .await;
     let entry = entry.map_err(|refusal| refusal.to_string())?;
 
@@ -72,7 +73,7 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
     }
 
     app.audit
-        .record_event_outcome(entry, ended_sessions.clone().err())
+        .record_event_outcome(entry, ended_sessions.as_ref().err().map(audit::failure))
         .await;
     Ok((ended_sessions?, needs_restart))
 }

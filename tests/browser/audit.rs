@@ -7,7 +7,7 @@ use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, create_sequential};
 use harness::{Console, Fixture, encode_query};
 use serde_json::json;
 use zookeeper_client::Client;
-use zooscope_protocol::api::{AuditEntry, ExecuteRequest};
+use zooscope_protocol::api::{AuditEntry, AuditKind, ExecuteRequest};
 use zooscope_protocol::{Action, Outcome, Target};
 
 use crate::appearance::check_appearance;
@@ -165,7 +165,10 @@ async fn audit_entries_are_filtered_opened_and_exported() {
 
     let exported: Vec<AuditEntry> = reply.json();
     assert!(
-        exported.iter().all(|entry| entry.kind == "release") && exported.len() == 6,
+        exported
+            .iter()
+            .all(|entry| entry.kind == AuditKind::Release)
+            && exported.len() == 6,
         "{exported:#?}"
     );
     assert_eq!(exported[0].cluster, CLUSTER);

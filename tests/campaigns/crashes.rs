@@ -18,7 +18,7 @@ use harness::{Console, Fixture, confirmation, eventually};
 use zookeeper_client::{Client, Error};
 use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::api::{AuditEntry, AuditOutcome};
 use zooscope_protocol::bulk::BulkAction;
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.
@@ -161,8 +161,8 @@ async fn open_intents(console: &Console) -> Vec<String> {
     let has_outcome = |id: &str| {
         let outcomes = items.iter().filter(|entry| entry.audit_id == id);
         outcomes
-            .filter_map(|entry| entry.outcome.as_deref())
-            .any(|outcome| outcome != "unknown")
+            .filter_map(|entry| entry.outcome)
+            .any(|outcome| outcome != AuditOutcome::Unknown)
     };
 
     let ids: BTreeSet<&String> = items.iter().map(|entry| &entry.audit_id).collect();
@@ -244,7 +244,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
 
     if is_deleted {
         let is_deletion = |entry: &&AuditEntry| {
-            entry.path.as_deref() == Some(&queue) && entry.outcome.as_deref() == Some("done")
+            entry.path.as_deref() == Some(&queue) && entry.outcome == Some(AuditOutcome::Done)
         };
         let audit_id = entries
             .iter()
@@ -274,7 +274,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     // The audit log agrees with the tree.
     let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
     let done = entries.iter().filter(|entry| {
-        entry.path.as_deref().is_some_and(in_queue) && entry.outcome.as_deref() == Some("done")
+        entry.path.as_deref().is_some_and(in_queue) && entry.outcome == Some(AuditOutcome::Done)
     });
     let moved = match operation {
         Operation::Requeue => usize::from(

@@ -6,6 +6,7 @@ use harness::lock_fixture::{LockFixture, clause_codes, matching_lock, release_ac
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::api::AuditDetail;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
 
@@ -257,8 +258,8 @@ async fn revocable_holder_releases_when_asked() {
         .find(|line| line.audit_id == executed.audit_id);
 
     assert_eq!(
-        outcome.unwrap().detail.as_deref(),
-        Some("the holder released the lock")
+        outcome.unwrap().detail,
+        Some(AuditDetail::HolderReleased.into())
     );
 }
 

@@ -299,13 +299,11 @@ async fn interrupted_change_gets_an_outcome() {
             let mut entries_of_path = items
                 .iter()
                 .filter(|logged| logged.path.as_deref() == Some(&path));
-            entries_of_path
-                .find_map(|logged| logged.outcome.clone())
-                .ok_or(())
+            entries_of_path.find_map(|logged| logged.outcome).ok_or(())
         })
         .await;
 
-        assert_eq!(found, outcome);
+        assert_eq!(found.to_string(), outcome);
         assert_eq!(
             client.get_acl(&path).await.unwrap().0.len(),
             entries,

@@ -7,7 +7,7 @@ use harness::queue_fixture::requeue_action;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
-use zooscope_protocol::api::{AuditPhase, ExecuteRequest};
+use zooscope_protocol::api::{AuditOutcome, AuditPhase, ExecuteRequest};
 use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
@@ -138,8 +138,8 @@ async fn repeated_execution_returns_first_outcome() {
     );
     assert_eq!(intent.plan, Some(serde_json::to_value(&plan).unwrap()));
     assert_eq!(
-        (intent.reason.as_deref(), outcome.outcome.as_deref()),
-        (Some("requested by a test"), Some("done"))
+        (intent.reason.as_deref(), outcome.outcome),
+        (Some("requested by a test"), Some(AuditOutcome::Done))
     );
 
     let client = fixture.client().await;

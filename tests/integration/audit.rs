@@ -12,7 +12,9 @@ use harness::zookeeper::{
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase, ExecuteRequest};
+use zooscope_protocol::api::{
+    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase, ExecuteRequest,
+};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode};
 
 /// Declares recipes, so that plain znodes are locks and queues, and masks some data.
@@ -123,8 +125,8 @@ async fn action_is_logged_before_and_after() {
 
         for entry in &logged.lines {
             assert_eq!(
-                (entry.kind.as_str(), entry.path.as_deref()),
-                ("release", Some(holder.as_str()))
+                (entry.kind, entry.path.as_deref()),
+                (AuditKind::Release, Some(holder.as_str()))
             );
 
             let identity = entry.identity.unwrap();
@@ -136,7 +138,7 @@ async fn action_is_logged_before_and_after() {
             assert_eq!(entry.address.unwrap().to_string(), "127.0.0.1");
         }
 
-        assert_eq!(logged.lines[2].outcome.as_deref(), Some("done"));
+        assert_eq!(logged.lines[2].outcome, Some(AuditOutcome::Done));
         let [snapshot] = logged.snapshots.as_slice() else {
             panic!("{:?}", logged.snapshots)
         };
@@ -240,17 +242,18 @@ async fn open_intents_are_resolved_after_crash() {
                 .console
                 .get_json(&format!("/audit?path={}", encode_query(&item)))
                 .await;
-            page.items
-                .iter()
-                .find_map(|line| line.outcome.clone())
-                .ok_or(page)
+            page.items.iter().find_map(|line| line.outcome).ok_or(page)
         })
         .await;
 
         let exists = fixture.exists(&item).await;
         assert_eq!(
             outcome,
-            if committed { "done" } else { "refused" },
+            if committed {
+                AuditOutcome::Done
+            } else {
+                AuditOutcome::Refused
+            },
             "round {round}"
         );
         assert_eq!(exists, !committed, "round {round}");
@@ -447,7 +450,7 @@ async fn export_matches_audit_page() {
         assert_eq!(cell("reason"), entry.reason.clone().unwrap());
         assert_eq!(cell("path"), entry.path.clone().unwrap());
         assert_eq!(cell("hash"), entry.hash);
-        assert_eq!(cell("outcome"), entry.outcome.clone().unwrap_or_default());
+        assert_eq!(cell("outcome"), entry.outcome.map_or("", Into::into));
 
         let plan: Option<Value> = entry.plan.clone();
         assert_eq!(

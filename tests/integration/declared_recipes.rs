@@ -7,7 +7,7 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, crea
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::api::{AuditPhase, RecipesBody};
+use zooscope_protocol::api::{AuditOutcome, AuditPhase, RecipesBody};
 use zooscope_protocol::recipe::{RecipeKind, RecipeTrial};
 use zooscope_protocol::{Confidence, LockKind, QueueKind, RefusalCode, Step};
 
@@ -219,8 +219,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         .map(|entry| {
             (
                 entry.phase,
-                entry.outcome.as_deref(),
-                entry.detail.as_deref().unwrap_or_default(),
+                entry.outcome,
+                entry.detail.as_ref().unwrap().to_string(),
             )
         })
         .collect();
@@ -232,11 +232,11 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     );
     assert_eq!(
         (entries[1].0, entries[1].1),
-        (AuditPhase::Outcome, Some("done"))
+        (AuditPhase::Outcome, Some(AuditOutcome::Done))
     );
     assert_eq!(
         (entries[2].1, entries[3].1),
-        (None, Some("refused")),
+        (None, Some(AuditOutcome::Refused)),
         "a repeated name"
     );
     assert!(
@@ -244,7 +244,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         "{entries:?}"
     );
 
-    let outcomes: Vec<_> = entries.iter().filter_map(|entry| entry.1).collect();
+    let outcomes = entries.iter().filter_map(|entry| entry.1);
+    let outcomes: Vec<&str> = outcomes.map(Into::into).collect();
     assert_eq!(
         outcomes,
         [

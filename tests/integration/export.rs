@@ -9,6 +9,7 @@ use harness::{ApiClient, Fixture, encode_query, zookeeper};
 use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
+use zooscope_protocol::api::AuditKind;
 use zooscope_protocol::{Bytes, Node, RefusalCode};
 
 use crate::auth::start_with_users;
@@ -171,7 +172,7 @@ async fn export_has_exact_data_of_every_znode() {
     let entries = fixture.console.audit().await.items;
     let entry = entries
         .iter()
-        .filter(|entry| entry.kind == "export")
+        .filter(|entry| entry.kind == AuditKind::Export)
         .nth(1)
         .unwrap();
     assert_eq!(

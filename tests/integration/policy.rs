@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, PermissionsBody,
-    PlanBody, UserBody,
+    ApprovalBody, ApprovalRequired, ApprovalState, AuditKind, AuditOutcome, AuditPage,
+    ExecuteRequest, PermissionsBody, PlanBody, UserBody,
 };
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
@@ -169,16 +169,16 @@ async fn policy_rules_restrict_actions_by_path() {
     let entries: Vec<_> = own_log
         .items
         .iter()
-        .map(|entry| (entry.kind.as_str(), entry.outcome.as_deref()))
+        .map(|entry| (entry.kind, entry.outcome))
         .collect();
-    let denied = ("release", Some("denied"));
+    let denied = (AuditKind::Release, Some(AuditOutcome::Denied));
     assert_eq!(
         entries,
-        [denied, denied, ("login", Some("done"))],
+        [denied, denied, (AuditKind::Login, Some(AuditOutcome::Done))],
         "denied actions and the sign-in"
     );
     assert_eq!(own_log.items[0].path, fixed.path().map(ToString::to_string));
-    assert!(!own_log.items[0].detail.as_ref().unwrap().is_empty());
+    assert!(own_log.items[0].detail.is_some());
 
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
     assert_eq!(console.post("/login", &wrong).await.status, 401);

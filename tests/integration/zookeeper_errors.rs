@@ -73,8 +73,9 @@ async fn assert_releases_without_marker(console: &Console, client: &Client, path
         outcome
             .unwrap()
             .detail
-            .as_deref()
+            .as_ref()
             .unwrap()
+            .to_string()
             .contains("likely"),
         "{outcome:?}"
     );

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::api::{AuditEntry, AuditPage};
+use strum::IntoEnumIterator as _;
+use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPage};
 
 use crate::components::{
     FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
@@ -37,7 +38,7 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         entry.cluster.clone().into_any()
     }),
     Column::new("c-kind", "Action", |entry| {
-        view! { <span class="kind">{text::audit_kind(&entry.kind)}</span> }.into_any()
+        view! { <span class="kind">{text::audit_kind(entry.kind)}</span> }.into_any()
     }),
     Column::new("c-path mono", "Path", |entry| {
         entry.path.as_deref().map(path_text).into_any()
@@ -46,12 +47,9 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         let ticket = entry.ticket.as_deref().map(|ticket| {
             view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
         });
-        let reason = entry
-            .reason
-            .as_ref()
-            .or(entry.detail.as_ref())
-            .and_then(|reason| reason.lines().next());
-        let reason = escape_invisible(reason.unwrap_or_default());
+        let detail = || entry.detail.as_ref().map(ToString::to_string);
+        let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
+        let reason = escape_invisible(reason.lines().next().unwrap_or_default());
         view! { <span class="cut" title=reason.clone()>{ticket} {reason.clone()}</span> }.into_any()
     }),
     Column::new("c-outcome", "Result", |entry| {
@@ -225,37 +223,6 @@ pub(crate) fn Audit() -> impl IntoView {
 }
 
 fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView {
-    let outcome = move || {
-        let filter = router.query("outcome");
-        text::OUTCOMES
-            .iter()
-            .map(|(key, _)| *key)
-            .find(|key| *key == filter)
-            .unwrap_or_default()
-    };
-
-    let kinds = move || {
-        let filter = router.query("kind");
-        let known = text::AUDIT_KINDS.iter().any(|(kind, _)| *kind == filter);
-        let other =
-            (!known && !filter.is_empty()).then(|| (filter.clone(), text::audit_kind(&filter)));
-        let all = text::AUDIT_KINDS
-            .iter()
-            .map(|(kind, label)| ((*kind).to_owned(), (*label).to_owned()));
-
-        let option = move |(kind, label): (String, String)| {
-            let selected = kind == filter;
-            view! { <option value=kind selected=selected>{label}</option> }
-        };
-
-        let any = (String::new(), "All actions".to_owned());
-        std::iter::once(any)
-            .chain(other)
-            .chain(all)
-            .map(option)
-            .collect_view()
-    };
-
     let day = move |key: &'static str, label: &'static str| {
         view! {
             <label class="day">
@@ -302,14 +269,50 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
 
     view! {
         <div class="audit-filters">
-            {segmented_control("Result", text::OUTCOMES.to_vec(), outcome, move |key| router.set_query("outcome", key))}
+            {outcome_filter(router)}
             <select aria-label="Kind" data-testid="audit-kind"
                 on:change=move |event| router.set_query("kind", &event_target_value(&event))>
-                {dynamic(kinds)}
+                {dynamic(move || kind_options(&router.query("kind")))}
             </select>
             {day("from", "From")} {day("to", "To")} {scope} {dynamic(chips)}
         </div>
     }
+}
+
+fn outcome_filter(router: Router) -> impl IntoView {
+    let outcomes =
+        AuditOutcome::iter().map(|outcome| (outcome.into(), text::audit_outcome(outcome)));
+    let choices: Vec<(&str, &str)> = [("", "All")]
+        .into_iter()
+        .chain(outcomes)
+        .chain([("open", "Open")])
+        .collect();
+
+    let keys = StoredValue::new(choices.iter().map(|(key, _)| *key).collect::<Vec<_>>());
+    let selected = move || {
+        let filter = router.query("outcome");
+        let known = keys.with_value(|keys| keys.iter().copied().find(|key| *key == filter));
+        known.unwrap_or_default()
+    };
+
+    segmented_control("Result", choices, selected, move |key| {
+        router.set_query("outcome", key)
+    })
+}
+
+fn kind_options(filter: &str) -> impl IntoView + use<> {
+    let option = |value: &str, label: &str| {
+        view! { <option value=value.to_owned() selected={value == filter}>{label.to_owned()}</option> }
+    };
+
+    let mut options = vec![option("", "All actions")];
+    // The URL can name several kinds.
+    if !filter.is_empty() && filter.parse::<AuditKind>().is_err() {
+        options.push(option(filter, filter));
+    }
+
+    options.extend(AuditKind::iter().map(|kind| option(kind.into(), text::audit_kind(kind))));
+    options
 }
 
 fn export_links(filters: Memo<String>) -> impl IntoView {

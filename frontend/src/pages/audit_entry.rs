@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditSnapshot};
+use zooscope_protocol::api::{AuditAction, AuditEntry, AuditOutcome, AuditSnapshot};
 use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::components::{
@@ -59,7 +59,7 @@ fn is_over(action: &AuditAction) -> bool {
     action
         .lines
         .iter()
-        .any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
+        .any(|line| !matches!(line.outcome, None | Some(AuditOutcome::Unknown)))
 }
 
 fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
@@ -81,13 +81,14 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
         section("Before the action", restore_button(action), snapshots)
     });
 
+    let job = action.lines.iter().find_map(|line| line.job.clone());
     let hint =
         view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
     let records =
         view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
 
     view! {
-        {action.lines.last().map(facts)}
+        {action.lines.last().map(|last| facts(last, job))}
         {snapshots}
         {plan}
         {section("Log records", hint, records)}
@@ -99,7 +100,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let entry = action
         .lines
         .iter()
-        .find(|line| line.outcome.as_deref() == Some("done"))?;
+        .find(|line| line.outcome == Some(AuditOutcome::Done))?;
     let snapshot = action
         .snapshots
         .iter()
@@ -135,7 +136,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     )
 }
 
-fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
+fn facts(entry: &AuditEntry, job: Option<String>) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let row = |name: &'static str, value: Option<String>| {
         value.filter(|value| !value.is_empty()).map(|value| {
@@ -169,7 +170,10 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
         view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
     });
 
-    let detail = entry.detail.as_deref().map(escape_invisible);
+    let detail = entry
+        .detail
+        .as_ref()
+        .map(|detail| escape_invisible(&detail.to_string()));
     let detail = detail.map(|detail| view! { <dd class="prose">{prose(&detail)}</dd> });
     let reason = entry.reason.clone().map(|reason| {
         view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
@@ -189,6 +193,7 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
             {row("Account", Some(entry.subject.clone()))}
             {reason}
             {row("Ticket", entry.ticket.clone())}
+            {row("Bulk job", job)}
             <dt>"Cluster"</dt>
             <dd>{cluster}</dd>
             {entry.path.as_deref().map(|path| view! { <dt>"Path"</dt><dd>{path_links(path)}</dd> })}
@@ -237,13 +242,14 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
 
 fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
     let outcome = entry.outcome.is_some().then(|| outcome_badge(entry));
+    let marker = (entry.has_marker == Some(false)).then_some("without a commit marker");
     let hash = entry.hash.clone();
 
     view! {
         <li>
             <span class="num quiet">{entry.seq.to_string()}</span>
             <time class="mono" title=local_and_utc(entry.at)>{local_time(entry.at)}</time>
-            <span class="grow">{text::audit_phase(entry.phase)} " " {outcome}</span>
+            <span class="grow">{text::audit_phase(entry.phase)} " " {marker} {outcome}</span>
             <span class="hash mono quiet" title=hash.clone()>{hash.clone()}</span>
             <CopyButton value=hash what="hash"/>
         </li>
@@ -251,10 +257,10 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
 }
 
 pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
-    let level = match entry.outcome.as_deref() {
-        Some("done" | "refused") => Level::Ok,
-        Some("unknown") => Level::Warn,
-        _ => Level::Info,
+    let level = match entry.outcome {
+        Some(AuditOutcome::Done | AuditOutcome::Refused) => Level::Ok,
+        Some(AuditOutcome::Unknown) => Level::Warn,
+        Some(AuditOutcome::Denied) | None => Level::Info,
     };
     view! {
         <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Due, ReturnPosition};
-use zooscope_protocol::api::{AuditEntry, AuditPhase};
+use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkState};
 use zooscope_protocol::remedy::RemedyKind;
 
@@ -235,44 +235,50 @@ pub fn bulk_toast(progress: &BulkProgress) -> String {
 pub const DATA_MASKED: &str =
     "The configuration hides this data. It is stored, so that the znode can be restored.";
 
-pub const OUTCOMES: [(&str, &str); 6] = [
-    ("", "All"),
-    ("done", "Done"),
-    ("refused", "Refused"),
-    ("unknown", "Unknown"),
-    ("denied", "Denied"),
-    ("open", "Open"),
-];
-
-pub const AUDIT_KINDS: [(&str, &str); 19] = [
-    ("release", "Release"),
-    ("revoke", "Ask to release"),
-    ("evict", "Evict"),
-    ("cure", "Repair"),
-    ("requeue", "Requeue"),
-    ("dead_letter", "Dead-letter"),
-    ("replay", "Replay"),
-    ("delete", "Delete"),
-    ("delete_tree", "Delete subtree"),
-    ("batch", "Several changes"),
-    ("create", "Create"),
-    ("set_data", "Set data"),
-    ("set_acl", "Set ACL"),
-    ("restore", "Restore"),
-    ("recipe", "Recipes"),
-    ("login", "Sign in"),
-    ("sign_out", "End sessions"),
-    ("archive", "Archive"),
-    ("export", "Export"),
-];
-
-pub fn audit_kind(kind: &str) -> String {
-    let known = AUDIT_KINDS.iter().find(|(known, _)| *known == kind);
-    known.map_or_else(|| kind.replace('_', " "), |(_, label)| (*label).to_owned())
+pub fn audit_outcome(outcome: AuditOutcome) -> &'static str {
+    match outcome {
+        AuditOutcome::Done => "Done",
+        AuditOutcome::Refused => "Refused",
+        AuditOutcome::Unknown => "Unknown",
+        AuditOutcome::Denied => "Denied",
+    }
 }
 
-pub fn outcome_word(entry: &AuditEntry) -> String {
-    entry.outcome.clone().unwrap_or_else(|| "open".to_owned())
+pub fn audit_kind(kind: AuditKind) -> &'static str {
+    match kind {
+        AuditKind::Release => "Release",
+        AuditKind::Revoke => "Ask to release",
+        AuditKind::Evict => "Evict",
+        AuditKind::Cure => "Repair",
+        AuditKind::Requeue => "Requeue",
+        AuditKind::GiveBack => "Return item",
+        AuditKind::DeadLetter => "Dead-letter",
+        AuditKind::Replay => "Replay",
+        AuditKind::Delete => "Delete",
+        AuditKind::DeleteTree => "Delete subtree",
+        AuditKind::Create => "Create",
+        AuditKind::SetData => "Edit",
+        AuditKind::SetAcl => "Set ACL",
+        AuditKind::Put => "Add item",
+        AuditKind::Restore => "Restore",
+        AuditKind::Batch => "Several changes",
+        AuditKind::Approval => "Approval",
+        AuditKind::Bulk => "Stop bulk job",
+        AuditKind::Freeze => "Freeze",
+        AuditKind::Mute => "Mute",
+        AuditKind::Export => "Export",
+        AuditKind::Recipe => "Recipes",
+        AuditKind::Configuration => "Reload",
+        AuditKind::Login => "Sign in",
+        AuditKind::Logout => "Provider sign-out",
+        AuditKind::SignOut => "End sessions",
+        AuditKind::Archive => "Archive",
+        AuditKind::Other => "Other",
+    }
+}
+
+pub fn outcome_word(entry: &AuditEntry) -> &'static str {
+    entry.outcome.map_or("open", Into::into)
 }
 
 pub fn audit_phase(phase: AuditPhase) -> &'static str {
@@ -285,8 +291,8 @@ pub fn audit_phase(phase: AuditPhase) -> &'static str {
 
 pub fn entry_title(entry: &AuditEntry) -> String {
     match &entry.path {
-        Some(path) => format!("{} {path}", audit_kind(&entry.kind)),
-        None => audit_kind(&entry.kind),
+        Some(path) => format!("{} {path}", audit_kind(entry.kind)),
+        None => audit_kind(entry.kind).to_owned(),
     }
 }
 

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::Confirmation;
 pub use crate::audit::{
-    AuditAction, AuditEntry, AuditIdentity, AuditPage, AuditPhase, AuditSnapshot,
+    AuditAction, AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPage,
+    AuditPhase, AuditSnapshot,
 };
 use crate::recipe::BuiltInRecipe;
 use crate::remedy::{HolderRemedies, Remedy};

@@ -1,11 +1,19 @@
 //! The audit log: who did what with the console, and why.
 
+mod detail;
+mod kind;
+
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use strum::{Display, EnumIter, EnumString, IntoStaticStr};
 
-use crate::{AclEntry, Bytes, Role, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+pub use detail::{AuditDetail, AuditDetailCode};
+pub use kind::AuditKind;
+
+use crate::fact::Statement;
+use crate::{AclEntry, Bytes, Outcome, Role, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 /// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +25,7 @@ pub struct AuditEntry {
     pub audit_id: String,
     /// When it was written.
     pub at: Timestamp,
-    /// `intent` before the action, `image` with the znodes to delete, `outcome` after the action.
+    /// `intent` before the action, `snapshot` with the znodes to delete, `outcome` after the action.
     pub phase: AuditPhase,
     /// The cluster. `*` for all clusters.
     pub cluster: String,
@@ -32,9 +40,7 @@ pub struct AuditEntry {
     /// The address of the client.
     #[serde(default)]
     pub address: Option<IpAddr>,
-    /// The `type` of an action, or for example `recipe`, `login` or `archive`.
-    #[serde(default)]
-    pub kind: String,
+    pub kind: AuditKind,
     /// The affected znode, if any.
     #[serde(default)]
     pub path: Option<String>,
@@ -48,10 +54,14 @@ pub struct AuditEntry {
     pub identity: Option<AuditIdentity>,
     /// The plan, only in an intent, in the format of [`crate::Plan`] at that time.
     pub plan: Option<Value>,
-    /// `done`, `refused`, `unknown` (a later entry has the outcome) or `denied` (the user was not allowed to do it).
-    pub outcome: Option<String>,
-    /// Details, such as why it was refused.
-    pub detail: Option<String>,
+    /// Only in an intent with a plan: whether its transaction creates a commit marker, which shows the outcome after a crash.
+    pub has_marker: Option<bool>,
+    /// The bulk job that the transaction belongs to.
+    pub job: Option<String>,
+    /// Only in the phase `outcome`.
+    pub outcome: Option<AuditOutcome>,
+    /// What happened, such as why it was refused.
+    pub detail: Option<Statement<AuditDetail>>,
     /// The znode that was created.
     pub created: Option<String>,
     /// SHA-256 of the entry and the hash of the previous entry, in hexadecimal.
@@ -74,15 +84,32 @@ pub struct AuditIdentity {
 /// When an entry was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(Display, EnumIter, EnumString, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum AuditPhase {
     /// Before the action.
     Intent,
     /// Before the action, with the znodes that it deletes, so that they can be restored.
-    #[serde(rename = "image")]
     Snapshot,
     /// After the action.
     Outcome,
+}
+
+/// How an action or another change ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(Display, EnumIter, EnumString, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum AuditOutcome {
+    Done,
+    /// Nothing was changed.
+    Refused,
+    /// The connection was lost, or the server stopped. A later entry may have the outcome.
+    Unknown,
+    /// The user was not allowed to do it.
+    Denied,
 }
 
 /// The audit log, newest first.
@@ -121,16 +148,12 @@ pub struct AuditSnapshot {
     pub stat: Stat,
 }
 
-impl AuditPhase {
-    /// All phases in their order.
-    pub const ALL: [Self; 3] = [Self::Intent, Self::Snapshot, Self::Outcome];
-
-    /// Its name in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Intent => "intent",
-            Self::Snapshot => "image",
-            Self::Outcome => "outcome",
+impl From<Outcome> for AuditOutcome {
+    fn from(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::Done => Self::Done,
+            Outcome::Refused => Self::Refused,
+            Outcome::Unknown => Self::Unknown,
         }
     }
 }

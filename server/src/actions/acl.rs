@@ -8,7 +8,7 @@ use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::failpoint::reach;
-use super::transaction::{Commit, Failure, Verdict, pipelined};
+use super::transaction::{Commit, Failure, Verdict, not_committed, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
 use crate::telemetry::error_chain;
 use crate::zookeeper::{Error, SessionHandle};
@@ -131,7 +131,7 @@ pub(super) async fn resolve_acls(
             ..Commit::default()
         })
     } else if is_certain {
-        Err(Failure::not_committed())
+        Err(not_committed().into())
     } else {
         Err(Failure::Undecidable)
     })

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use zooscope_protocol::api::{ApprovalBody, ApprovalDecision, ApprovalState};
+use zooscope_protocol::api::{
+    ApprovalBody, ApprovalDecision, ApprovalState, AuditDetail, AuditKind,
+};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Timestamp};
 
 use super::{ActionContext, Actions};
@@ -43,7 +46,7 @@ impl Actions {
         }
 
         let app = &self.app;
-        app.authorize_change(principal, Permission::Approve, "approval")
+        app.authorize_change(principal, Permission::Approve, AuditKind::Approval)
             .await?;
 
         let request = self
@@ -60,7 +63,13 @@ impl Actions {
             .authorizer
             .check(principal, &approval, &paths, &request.cluster);
         app.audit
-            .record_if_denied(principal, "approval", Some(&request.cluster), None, checked)
+            .record_if_denied(
+                principal,
+                AuditKind::Approval,
+                Some(&request.cluster),
+                None,
+                checked,
+            )
             .await?;
 
         if approve && context.has_changed(&request.plan).await {
@@ -68,14 +77,27 @@ impl Actions {
             return Err(Refusal::new(RefusalCode::Changed, detail));
         }
 
-        let verb = if approve { "approve" } else { "reject" };
-        let detail = format!(
-            "{verb} the plan {} of {}: {reason}",
-            request.plan.digest, request.requested_by
-        );
+        let detail = {
+            let digest = Verbatim::new(&request.plan.digest);
+            let requested_by = Verbatim::new(&request.requested_by);
+            let reason = Verbatim::new(reason);
+            if approve {
+                AuditDetail::ApprovalGiven {
+                    digest,
+                    requested_by,
+                    reason,
+                }
+            } else {
+                AuditDetail::ApprovalRejected {
+                    digest,
+                    requested_by,
+                    reason,
+                }
+            }
+        };
         let event = app
             .audit
-            .record_event_intent(principal, "approval", detail)
+            .record_event_intent(principal, AuditKind::Approval, detail)
             .await?;
 
         let decided = self
@@ -84,7 +106,11 @@ impl Actions {
         app.audit
             .record_event_outcome(
                 event,
-                decided.as_ref().err().map(|refusal| refusal.to_string()),
+                decided
+                    .as_ref()
+                    .err()
+                    .cloned()
+                    .map(|refusal| AuditDetail::Refused { refusal }),
             )
             .await;
         Ok(context.to_body(decided?).await)

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use zooscope_protocol::action::Warning;
-use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::api::{AuditDetail, AuditKind, ExecuteRequest};
 use zooscope_protocol::bulk::{
     BulkOutcome, BulkPlan, BulkPlanBody, BulkProgress, BulkRequest, BulkResult, BulkState,
 };
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Refusal, RefusalCode, Role, Timestamp, ZnodePath};
 
@@ -211,16 +212,15 @@ impl ActionContext {
 
         let job = self.visible_job(digest)?;
         job.request_stop();
-        let detail = format!(
-            "stop the bulk {digest} of `{}` in {}",
-            job.plan.scope,
-            self.name()
-        );
+        let detail = AuditDetail::JobStopped {
+            job: Verbatim::new(digest),
+            scope: (&job.plan.scope).into(),
+        };
 
         // The job stops even if this cannot be recorded.
         self.app
             .audit
-            .record_event(&self.principal, "bulk", detail)
+            .record_event(&self.principal, AuditKind::Bulk, detail)
             .await;
         Ok(self.redacted_progress(&job, 0, 0))
     }

@@ -9,7 +9,9 @@ use futures::TryStreamExt as _;
 use zooscope_cluster::Mirror;
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
-use zooscope_protocol::api::{AuditEntry, AuditIdentity, ExecuteRequest};
+use zooscope_protocol::api::{
+    AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
+};
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
 use super::ActionContext;
@@ -17,12 +19,12 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
-    read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, not_committed,
+    pipelined, read_acl, read_znodes,
 };
 use crate::app::{App, MirroredCluster};
 use crate::audit::{
-    AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action,
+    AuditError, AuditLog, ZnodeSnapshot, describe_action, new_action, recorded_plan,
 };
 use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
@@ -40,10 +42,6 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to retry an action on a returning item. The plan shows this time.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
-
-const LIKELY_OUTCOME: &str = "an ACL or a quota keeps the console from writing below /zooscope/ops, so this outcome is likely, but not certain";
-const UNKNOWABLE_OUTCOME: &str =
-    "the connection was lost, and nothing shows whether the action was executed; check the znodes";
 
 #[derive(Debug)]
 pub(super) struct Execution {
@@ -340,7 +338,7 @@ impl Execution {
 
                 Ok(Commit {
                     created: transaction.created_paths(plan, created),
-                    warning: (!has_marker).then(|| LIKELY_OUTCOME.to_owned()),
+                    warning: (!has_marker).then_some(AuditDetail::OutcomeLikely),
                     ..Commit::default()
                 })
             }
@@ -526,7 +524,7 @@ impl OpenAction {
             return Ok(if was_committed {
                 Ok(Commit::default())
             } else {
-                Err(Failure::not_committed())
+                Err(not_committed().into())
             });
         }
 
@@ -555,7 +553,7 @@ impl OpenAction {
         }
 
         Ok(Ok(Commit {
-            warning: Some(LIKELY_OUTCOME.to_owned()),
+            warning: Some(AuditDetail::OutcomeLikely),
             ..Commit::default()
         }))
     }
@@ -571,23 +569,27 @@ async fn record_verdict(
     let (outcome, detail, created) = match verdict {
         Ok(commit) => {
             let gone = commit.gone.map(|gone| match gone {
-                true => "the holder released the lock".to_owned(),
-                false => "the holder did not release the lock in time".to_owned(),
+                true => AuditDetail::HolderReleased,
+                false => AuditDetail::HolderKeptLock,
             });
             let created = commit.created.first().map(|(_, new)| new);
-            ("done", commit.caveat().or(gone), created)
+            (Outcome::Done, commit.caveat().or(gone), created)
         }
-        Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.to_string()), None),
-        Err(Failure::Unknown { .. }) => {
-            let detail =
-                "the outcome is not known yet; see the next entry of this action".to_owned();
-            ("unknown", Some(detail), None)
+        Err(Failure::Refused { refusal, .. }) => {
+            let refusal = refusal.clone();
+            (
+                Outcome::Refused,
+                Some(AuditDetail::Refused { refusal }),
+                None,
+            )
         }
-        Err(Failure::Undecidable) => ("unknown", Some(UNKNOWABLE_OUTCOME.to_owned()), None),
+        Err(Failure::Unknown { .. }) => (Outcome::Unknown, Some(AuditDetail::OutcomePending), None),
+        Err(Failure::Undecidable) => (Outcome::Unknown, Some(AuditDetail::OutcomeUnknowable), None),
     };
+    let outcome = AuditOutcome::from(outcome);
     app.metrics.count_action(entry, outcome);
 
-    let note = describe_action(entry, outcome);
+    let note = describe_action(entry, Some(outcome));
     let path = entry
         .path
         .as_deref()
@@ -605,7 +607,7 @@ async fn record_verdict(
         }
 
         app.audit
-            .record_outcome(entry, outcome, detail, created)
+            .record_outcome(entry, outcome, detail.map(Into::into), created)
             .await
     };
     if let Err(error) = recorded.await {
@@ -633,13 +635,10 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             continue;
         };
 
-        let plan = intent
-            .plan
-            .clone()
-            .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+        let plan = recorded_plan(&intent);
 
         // Old markers may have been deleted.
-        let has_marker = intent.detail.as_deref() != Some(NO_MARKER_DETAIL)
+        let has_marker = intent.has_marker == Some(true)
             && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
         OpenAction {
             entry: intent,

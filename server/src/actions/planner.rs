@@ -10,14 +10,14 @@ use zooscope_model::{
     views,
 };
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
-use zooscope_protocol::api::AuditIdentity;
+use zooscope_protocol::api::{AuditIdentity, AuditKind, AuditOutcome};
 use zooscope_protocol::{
     Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, View, ZnodePath,
 };
 
 use super::acl::{acl_changed, hash_passwords};
 use super::{ActionContext, check_live};
-use crate::audit::{Filter, ZnodeSnapshot};
+use crate::audit::{Filter, ZnodeSnapshot, recorded_plan};
 use crate::clock;
 use crate::secret::sha256_hex;
 
@@ -264,7 +264,7 @@ impl ActionContext {
         if !action
             .lines
             .iter()
-            .any(|entry| entry.outcome.as_deref() == Some("done"))
+            .any(|entry| entry.outcome == Some(AuditOutcome::Done))
         {
             return Err(refusal(
                 "this action was not done, so there is nothing to restore",
@@ -280,8 +280,7 @@ impl ActionContext {
             ));
         };
 
-        let plan = action.lines.into_iter().find_map(|entry| entry.plan);
-        let plan = plan.and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+        let plan = action.lines.iter().find_map(recorded_plan);
         let restoration = plan.as_ref().map_or(Restoration::Recreate, Restoration::of);
 
         // Its version shows whether an ACL was restored.
@@ -290,7 +289,7 @@ impl ActionContext {
         }
 
         let filter = Filter {
-            kinds: vec!["restore".to_owned()],
+            kinds: vec![AuditKind::Restore],
             cluster: Some(self.name().to_owned()),
             path: Some(first.path.clone()),
             ..Filter::default()
@@ -312,9 +311,9 @@ impl ActionContext {
                 continue;
             }
 
-            match entry.outcome.as_deref() {
-                Some("refused" | "denied") => {}
-                Some("done") => {
+            match entry.outcome {
+                Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
+                Some(AuditOutcome::Done) => {
                     return Err(refusal("this was already restored; see the audit log"));
                 }
                 _ => {

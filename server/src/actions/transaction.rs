@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::api::{AuditDetail, AuditEntry};
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath, Zxid,
 };
@@ -27,7 +27,7 @@ pub(super) type Verdict = Result<Commit, Failure>;
 pub(super) struct Commit {
     /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
     pub(super) created: Vec<(ZnodePath, ZnodePath)>,
-    pub(super) warning: Option<String>,
+    pub(super) warning: Option<AuditDetail>,
     /// Whether the holder has released the lock after a `revoke`.
     pub(super) gone: Option<bool>,
     /// The znodes whose ACLs were not replaced although others were.
@@ -49,14 +49,15 @@ pub(super) enum Failure {
 
 impl Commit {
     /// A note about a partial or uncertain result.
-    pub(super) fn caveat(&self) -> Option<String> {
-        let skipped = self.skipped.first().map(|(path, refusal)| {
-            format!(
-                "skipped znodes: {}; the first is `{path}`: {}",
-                self.skipped.len(),
-                refusal.to_string()
-            )
-        });
+    pub(super) fn caveat(&self) -> Option<AuditDetail> {
+        let skipped = self
+            .skipped
+            .first()
+            .map(|(path, refusal)| AuditDetail::ZnodesSkipped {
+                count: self.skipped.len() as u64,
+                first: path.into(),
+                refusal: refusal.clone(),
+            });
         self.warning.clone().or(skipped)
     }
 }
@@ -64,13 +65,6 @@ impl Commit {
 impl Failure {
     pub(super) fn refused(code: RefusalCode, detail: impl Into<String>) -> Self {
         Refusal::new(code, detail).into()
-    }
-
-    pub(super) fn not_committed() -> Self {
-        Self::refused(
-            RefusalCode::Unreachable,
-            "the connection was lost before anything was changed; plan again",
-        )
     }
 
     pub(super) fn with_path(self, path: &ZnodePath) -> Self {
@@ -82,6 +76,13 @@ impl Failure {
             other => other,
         }
     }
+}
+
+pub(super) fn not_committed() -> Refusal {
+    Refusal::new(
+        RefusalCode::Unreachable,
+        "the connection was lost before anything was changed; plan again",
+    )
 }
 
 impl From<Refusal> for Failure {

@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, TransactionBehavior, params};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::api::{AuditEntry, AuditPhase};
+use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::fact::Verbatim;
 
 use super::AuditError;
-use super::entry::{Author, COLUMNS, Hash, Link, insert_entry, last_entry, new_action, query_link};
+use super::entry::{
+    Author, COLUMNS, Hash, Link, fact_json, insert_entry, last_entry, new_action, query_link,
+};
+use super::legacy;
 use super::store::{self, Store};
-
-/// The kind of the entries that confirm anchors.
-const KIND: &str = "archive";
 
 /// Archives the entries before a time, and returns the path of the archive. Unfinished actions and everything after them stay in the
 /// log. Blocks.
@@ -98,9 +99,13 @@ fn remove_archived(
     let entry = AuditEntry {
         seq: newest + 1,
         phase: AuditPhase::Outcome,
-        outcome: Some("done".to_owned()),
-        detail: Some(archive_detail(seq, hash, name)),
-        ..new_action(Author::console(), &hex::encode(hash)[..32], KIND)
+        outcome: Some(AuditOutcome::Done),
+        detail: Some(confirmation(seq, hash, name).into()),
+        ..new_action(
+            Author::console(),
+            &hex::encode(hash)[..32],
+            AuditKind::Archive,
+        )
     };
     insert_entry(&transaction, &entry, None, &previous)?;
 
@@ -114,12 +119,13 @@ fn remove_archived(
     transaction.commit()
 }
 
-/// Logs contain this text, so it must not change.
-fn archive_detail(seq: u64, hash: &Hash, name: &str) -> String {
-    format!(
-        "entries up to {seq}, whose hash is {}, are in `{name}`",
-        hex::encode(hash)
-    )
+/// Verification compares the stored fact with this one, so its fields must not change.
+fn confirmation(seq: u64, hash: &Hash, file: &str) -> AuditDetail {
+    AuditDetail::Archived {
+        seq,
+        hash: Verbatim::new(hex::encode(hash)),
+        file: Verbatim::new(file),
+    }
 }
 
 /// Whether an entry confirms an anchor.
@@ -130,12 +136,22 @@ pub(super) fn is_recorded(
 ) -> rusqlite::Result<bool> {
     let name = "SELECT file FROM anchor WHERE seq = ?";
     let name: String = connection.query_row(name, [seq.cast_signed()], |row| row.get(0))?;
-    let exists = "SELECT EXISTS (SELECT 1 FROM log WHERE kind = ? AND detail = ?)";
-    connection.query_row(
-        exists,
-        params![KIND, archive_detail(seq, hash, &name)],
-        |row| row.get(0),
-    )
+    let fact = fact_json(&confirmation(seq, hash, &name));
+    let sentence = legacy::archive_detail(seq, hash, &name);
+
+    let mut statement = connection.prepare("SELECT * FROM log WHERE kind = 'archive'")?;
+    let mut rows = statement.query([])?;
+    while let Some(row) = rows.next()? {
+        let has = |column: &str, text: &str| {
+            row.get::<_, String>(column)
+                .is_ok_and(|found| found == text)
+        };
+        if has("fact", &fact) || has("detail", &sentence) {
+            return Ok(true);
+        }
+    }
+
+    Ok(false)
 }
 
 #[cfg(test)]
@@ -145,12 +161,12 @@ mod tests {
     use crate::audit::{AuditLog, Filter, VerifyError, verify};
 
     fn entry(at: i64, id: &str, phase: AuditPhase) -> AuditEntry {
-        let outcome = (phase == AuditPhase::Outcome).then(|| "done".to_owned());
+        let outcome = (phase == AuditPhase::Outcome).then_some(AuditOutcome::Done);
         AuditEntry {
             at: Timestamp(at),
             phase,
             outcome,
-            ..new_action(Author::console(), id, "release")
+            ..new_action(Author::console(), id, AuditKind::Release)
         }
     }
 
@@ -190,7 +206,7 @@ mod tests {
         let entries: Vec<_> = page
             .items
             .iter()
-            .map(|entry| (entry.seq, entry.kind.as_str()))
+            .map(|entry| (entry.seq, <&str>::from(entry.kind)))
             .collect();
         assert_eq!(
             entries,

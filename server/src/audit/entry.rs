@@ -8,9 +8,14 @@ use std::net::IpAddr;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension as _, Params, Row, Transaction};
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::api::{AuditEntry, AuditIdentity, AuditPhase};
+use zooscope_protocol::api::{
+    AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPhase,
+};
+use zooscope_protocol::audit::AuditDetailCode;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 
+use super::legacy;
 use crate::auth::Principal;
 use crate::clock;
 use crate::secret::random_id;
@@ -59,7 +64,7 @@ impl From<&Principal> for Author {
 const ALL_CLUSTERS: &str = "*";
 
 /// The common part of all entries of an action.
-pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> AuditEntry {
+pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: AuditKind) -> AuditEntry {
     let Author {
         name,
         subject,
@@ -77,12 +82,14 @@ pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> Audi
         subject,
         role,
         address,
-        kind: kind.to_owned(),
+        kind,
         path: None,
         reason: None,
         ticket: None,
         identity: None,
         plan: None,
+        has_marker: None,
+        job: None,
         outcome: None,
         detail: None,
         created: None,
@@ -92,7 +99,7 @@ pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> Audi
 
 pub(super) fn new_event(
     author: impl Into<Author>,
-    kind: &str,
+    kind: AuditKind,
     cluster: Option<&str>,
     path: Option<&ZnodePath>,
 ) -> AuditEntry {
@@ -114,11 +121,36 @@ pub(super) type Link = (u64, Hash);
 pub(super) const ZERO_HASH: Hash = [0; 32];
 
 /// The columns that the hash covers, in this order.
-pub(super) const COLUMNS: [&str; 21] = [
-    "seq", "audit_id", "at", "phase", "cluster", "who", "subject", "role", "address", "kind",
-    "path", "reason", "ticket", "czxid", "version", "session", "plan", "outcome", "detail",
-    "created", "images",
+pub(super) const COLUMNS: [&str; 25] = [
+    "seq",
+    "audit_id",
+    "at",
+    "phase",
+    "cluster",
+    "who",
+    "subject",
+    "role",
+    "address",
+    "kind",
+    "path",
+    "reason",
+    "ticket",
+    "czxid",
+    "version",
+    "session",
+    "plan",
+    "outcome",
+    "detail",
+    "created",
+    "images",
+    "format",
+    "has_marker",
+    "job",
+    "fact",
 ];
+
+/// The column `format` of new entries.
+const FORMAT: i64 = 2;
 
 /// Distinguishes hashes of entries from all other hashes.
 const HASH_PREFIX: &[u8] = b"zooscope audit 1\n";
@@ -131,17 +163,19 @@ pub(super) fn insert_entry(
     previous: &Hash,
 ) -> rusqlite::Result<Hash> {
     let identity = entry.identity;
+    let fact = entry.detail.as_ref().and_then(Statement::fact);
+
     let mut values: Vec<Value> = vec![
         entry.seq.cast_signed().into(),
         entry.audit_id.clone().into(),
         entry.at.0.into(),
-        entry.phase.name().to_owned().into(),
+        entry.phase.to_string().into(),
         entry.cluster.clone().into(),
         entry.who.clone().into(),
         entry.subject.clone().into(),
         entry.role.map(|role| role.to_string()).into(),
         entry.address.map(|address| address.to_string()).into(),
-        entry.kind.clone().into(),
+        entry.kind.to_string().into(),
         entry.path.clone().into(),
         entry.reason.clone().into(),
         entry.ticket.clone().into(),
@@ -152,11 +186,17 @@ pub(super) fn insert_entry(
             .map(|session| session.0)
             .into(),
         entry.plan.as_ref().map(ToString::to_string).into(),
-        entry.outcome.clone().into(),
-        entry.detail.clone().into(),
+        entry.outcome.map(|outcome| outcome.to_string()).into(),
+        // The sentence is for searches, and for versions that cannot decode the fact.
+        entry.detail.as_ref().map(ToString::to_string).into(),
         entry.created.clone().into(),
         snapshots.map(|hash| hash.to_vec()).into(),
+        FORMAT.into(),
+        entry.has_marker.into(),
+        entry.job.clone().into(),
+        fact.map(fact_json).into(),
     ];
+
     let hash = entry_hash(previous, values.iter().map(ValueRef::from));
     values.extend([previous.to_vec().into(), hash.to_vec().into()]);
 
@@ -171,8 +211,16 @@ pub(super) fn insert_entry(
     Ok(hash)
 }
 
+/// The column `fact` of an entry.
+pub(super) fn fact_json(fact: &AuditDetail) -> String {
+    // Facts can always be serialized.
+    serde_json::to_string(fact).unwrap_or_default()
+}
+
 pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     let phase: String = row.get("phase")?;
+    let kind: String = row.get("kind")?;
+    let outcome: Option<String> = row.get("outcome")?;
     let czxid: Option<i64> = row.get("czxid")?;
     let version: Option<i32> = row.get("version")?;
     let session: Option<i64> = row.get("session")?;
@@ -180,20 +228,17 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     let address: Option<String> = row.get("address")?;
     let plan: Option<String> = row.get("plan")?;
 
-    Ok(AuditEntry {
+    let mut entry = AuditEntry {
         seq: row.get::<_, i64>("seq")?.cast_unsigned(),
         audit_id: row.get("audit_id")?,
         at: Timestamp(row.get("at")?),
-        phase: AuditPhase::ALL
-            .into_iter()
-            .find(|known| known.name() == phase)
-            .unwrap_or(AuditPhase::Outcome),
+        phase: phase.parse().unwrap_or(AuditPhase::Outcome),
         cluster: row.get("cluster")?,
         who: row.get("who")?,
         subject: row.get("subject")?,
         role: role.and_then(|role| role.parse().ok()),
         address: address.and_then(|address| address.parse().ok()),
-        kind: row.get("kind")?,
+        kind: kind.parse().unwrap_or(AuditKind::Other),
         path: row.get("path")?,
         reason: row.get("reason")?,
         ticket: row.get("ticket")?,
@@ -203,11 +248,29 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
             session: session.map(SessionId),
         }),
         plan: plan.and_then(|plan| serde_json::from_str(&plan).ok()),
-        outcome: row.get("outcome")?,
-        detail: row.get("detail")?,
+        has_marker: row.get("has_marker")?,
+        job: row.get("job")?,
+        outcome: outcome.map(|outcome| outcome.parse().unwrap_or(AuditOutcome::Unknown)),
+        detail: detail_from_row(row)?,
         created: row.get("created")?,
         hash: hex::encode(row.get::<_, Hash>("hash")?),
-    })
+    };
+
+    if row.get::<_, Option<i64>>("format")?.is_none() {
+        legacy::upgrade(&mut entry, row)?;
+    }
+    Ok(entry)
+}
+
+/// The fact, or only the stored sentence if the fact is missing or cannot be decoded.
+fn detail_from_row(row: &Row<'_>) -> rusqlite::Result<Option<Statement<AuditDetail>>> {
+    let fact: Option<String> = row.get("fact")?;
+    if let Some(fact) = fact.and_then(|fact| serde_json::from_str::<AuditDetail>(&fact).ok()) {
+        return Ok(Some(fact.into()));
+    }
+
+    let sentence: Option<String> = row.get("detail")?;
+    Ok(sentence.map(|sentence| Statement::without_fact(AuditDetailCode::Unrecognized, sentence)))
 }
 
 /// The newest entry, even if it is already archived.

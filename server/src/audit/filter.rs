@@ -1,6 +1,7 @@
 //! Translates filters of the audit log to SQL.
 
 use rusqlite::types::Value;
+use zooscope_protocol::api::{AuditKind, AuditOutcome};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// Conditions that an entry must meet. `None` and empty lists match all entries.
@@ -11,25 +12,30 @@ pub struct Filter {
     pub subject: Option<String>,
     /// A part of the author's name, subject or address.
     pub who: Option<String>,
-    pub kinds: Vec<String>,
+    pub kinds: Vec<AuditKind>,
     pub cluster: Option<String>,
     /// This znode or one below it.
     pub path: Option<ZnodePath>,
-    /// An outcome, or [`Filter::OPEN_OUTCOME`].
-    pub outcome: Option<String>,
+    pub outcome: Option<OutcomeFilter>,
     pub from: Option<Timestamp>,
     /// Exclusive.
     pub to: Option<Timestamp>,
     /// A part of any text of the entry. Ignores the case of ASCII letters.
     pub text: Option<String>,
+    /// Whether `text` ignores the details. A match would reveal what their redaction removes.
+    pub ignores_details: bool,
     /// Only the newest entry of each action.
     pub newest: bool,
 }
 
-impl Filter {
-    /// Matches the last entry of actions without an outcome.
-    pub const OPEN_OUTCOME: &'static str = "open";
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutcomeFilter {
+    Is(AuditOutcome),
+    /// The last entry of actions without an outcome.
+    Open,
+}
 
+impl Filter {
     /// The SQL condition and its parameters.
     pub(super) fn to_sql(&self) -> (String, Vec<Value>) {
         const LAST: &str = "NOT EXISTS (SELECT 1 FROM log AS later WHERE later.audit_id = log.audit_id AND later.seq > log.seq)";
@@ -66,7 +72,10 @@ impl Filter {
             let placeholders = vec!["?"; self.kinds.len()].join(", ");
             add(
                 &format!("kind IN ({placeholders})"),
-                self.kinds.iter().cloned().map(Value::from).collect(),
+                self.kinds
+                    .iter()
+                    .map(|kind| kind.to_string().into())
+                    .collect(),
             );
         }
 
@@ -79,9 +88,11 @@ impl Filter {
             );
         }
 
-        match self.outcome.as_deref() {
-            Some(Self::OPEN_OUTCOME) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
-            Some(outcome) => add("outcome = ?", vec![outcome.to_owned().into()]),
+        match self.outcome {
+            Some(OutcomeFilter::Open) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
+            Some(OutcomeFilter::Is(outcome)) => {
+                add("outcome = ?", vec![outcome.to_string().into()])
+            }
             None => {}
         }
 
@@ -91,9 +102,12 @@ impl Filter {
 
         let author = ["who", "subject", "address"].as_slice();
         let texts = [
-            "who", "subject", "address", "kind", "path", "reason", "ticket", "detail", "audit_id",
+            "who", "subject", "address", "kind", "path", "reason", "ticket", "audit_id", "job",
+            "detail",
         ];
-        for (text, columns) in [(&self.who, author), (&self.text, &texts)] {
+        let texts = &texts[..texts.len() - usize::from(self.ignores_details)];
+
+        for (text, columns) in [(&self.who, author), (&self.text, texts)] {
             if let Some(text) = text {
                 let any: Vec<_> = columns
                     .iter()

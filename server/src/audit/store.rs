@@ -26,7 +26,7 @@ pub(super) const FILE: &str = "audit.db";
 /// The file with the number and hash of the newest entry.
 pub(super) const HEAD_FILE: &str = "audit.head";
 
-const SCHEMA_VERSION: i64 = 1;
+const MIGRATIONS: [&str; 2] = [SCHEMA, TYPED_FIELDS];
 const MAX_READERS: usize = 4;
 
 /// Entries are never changed. Only archived ones are deleted, up to the newest anchor.
@@ -53,6 +53,14 @@ CREATE TRIGGER image_stays BEFORE DELETE ON image
     WHEN OLD.line > (SELECT coalesce(max(seq), 0) FROM anchor)
     BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
 CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
+";
+
+/// These columns stay NULL in older entries, whose hashes don't cover them.
+const TYPED_FIELDS: &str = "
+ALTER TABLE log ADD COLUMN format INTEGER;
+ALTER TABLE log ADD COLUMN has_marker INTEGER;
+ALTER TABLE log ADD COLUMN job TEXT;
+ALTER TABLE log ADD COLUMN fact TEXT;
 ";
 
 #[derive(Debug)]
@@ -168,9 +176,8 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
         .map_err(|source| FileError::new("open", path, source))?;
 
     // Commits return when they are on disk.
-    let (connection, version) =
-        open_database(path, "full", SCHEMA_VERSION, SCHEMA).map_err(database_error)?;
-    if version != SCHEMA_VERSION {
+    let (connection, version) = open_database(path, "full", &MIGRATIONS).map_err(database_error)?;
+    if usize::try_from(version) != Ok(MIGRATIONS.len()) {
         return Err(AuditError::SchemaVersion {
             path: path.to_owned(),
             version,
@@ -225,16 +232,14 @@ fn insert_snapshots(
     let mut statement = transaction.prepare_cached(sql)?;
     let json_error =
         |error: serde_json::Error| rusqlite::Error::ToSqlConversionFailure(Box::new(error));
-    for (
-        index,
-        ZnodeSnapshot {
+
+    for (index, snapshot) in snapshots.iter().enumerate() {
+        let ZnodeSnapshot {
             path,
             data,
             acl,
             stat,
-        },
-    ) in snapshots.iter().enumerate()
-    {
+        } = snapshot;
         let acl = serde_json::to_string(acl).map_err(json_error)?;
         let stat = serde_json::to_string(stat).map_err(json_error)?;
         statement.execute(params![
@@ -280,7 +285,9 @@ pub(super) fn load_snapshots(
         let invalid = |column: usize, error: Box<dyn std::error::Error + Send + Sync>| {
             rusqlite::Error::FromSqlConversionFailure(column, Type::Text, error)
         };
-        let (path, acl, stat): (String, String, String) = (row.get(0)?, row.get(2)?, row.get(3)?);
+        let path: String = row.get(0)?;
+        let acl: String = row.get(2)?;
+        let stat: String = row.get(3)?;
 
         Ok(ZnodeSnapshot {
             path: ZnodePath::parse(&path).map_err(|error| invalid(0, Box::new(error)))?,

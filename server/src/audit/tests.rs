@@ -22,7 +22,7 @@ pub(crate) fn plan(path: &str) -> Plan {
     let json = serde_json::json!({
         "digest": "d", "action": {"type": "release", "path": path, "czxid": "7", "version": 0, "session": "0x1"},
         "scope": ZnodePath::parse(path).unwrap().parent().unwrap(), "steps": [], "guards": [], "warnings": [],
-        "effects": [{"code": "next_holder", "sentence": "a long name acquires"}], "confirm": {"what": "w", "expected": "e"},
+        "effects": [{"code": "next_holder", "sentence": "a long name acquires"}], "confirm": {"what": {"code": "lock_name", "sentence": "w"}, "expected": "e"},
         "identities": [{"path": path, "czxid": "7", "version": 0, "session": "0x1", "created": "2026-01-01T00:00:00Z", "identity": "a long name"}]
     });
     serde_json::from_value(json).unwrap()
@@ -43,7 +43,7 @@ fn release(id: &str, path: &str) -> AuditEntry {
         }),
         reason: Some("it is\r\n=stuck".to_owned()),
         ticket: Some("OPS-1".to_owned()),
-        ..new_action(author("ann", "10.0.0.1"), id, "release")
+        ..new_action(author("ann", "10.0.0.1"), id, AuditKind::Release)
     }
 }
 
@@ -56,9 +56,18 @@ async fn record_release(audit: &AuditLog, id: &str, path: &str) {
 
 async fn record_refusal(audit: &AuditLog, action: &AuditEntry, detail: &str) {
     audit
-        .record_outcome(action, "refused", Some(detail.to_owned()), None)
+        .record_outcome(
+            action,
+            AuditOutcome::Refused,
+            Some(failure(&detail).into()),
+            None,
+        )
         .await
         .unwrap();
+}
+
+fn denial() -> Refusal {
+    Refusal::new(RefusalCode::BadLogin, "wrong name or password")
 }
 
 fn snapshot(path: &str) -> ZnodeSnapshot {
@@ -96,7 +105,7 @@ async fn open_action_survives_restart_until_resolved() {
     record_refusal(&audit, &release("b", "/l/y"), "gone").await;
     record_release(&audit, "c", "/l/z").await;
     audit
-        .record_outcome(&release("c", "/l/z"), "unknown", None, None)
+        .record_outcome(&release("c", "/l/z"), AuditOutcome::Unknown, None, None)
         .await
         .unwrap();
     drop(audit);
@@ -106,9 +115,9 @@ async fn open_action_survives_restart_until_resolved() {
     let open = audit.open_actions().await.unwrap();
     let open: Vec<_> = open
         .iter()
-        .map(|entry| (&*entry.audit_id, entry.detail.as_deref()))
+        .map(|entry| (&*entry.audit_id, entry.has_marker))
         .collect();
-    assert_eq!(open, [("a", None), ("c", Some(NO_MARKER_DETAIL))]);
+    assert_eq!(open, [("a", Some(true)), ("c", Some(false))]);
     record_refusal(&audit, &release("a", "/l/x"), "gone").await;
     assert_eq!(audit.open_actions().await.unwrap().len(), 1);
 }
@@ -117,15 +126,33 @@ async fn open_action_survives_restart_until_resolved() {
 async fn interrupted_event_is_closed_once() {
     let (_folder, audit) = new_log();
     let event = audit
-        .record_event_intent(author("ann", "::1"), "recipe", "save it".to_owned())
+        .record_event_intent(
+            author("ann", "::1"),
+            AuditKind::Recipe,
+            AuditDetail::RecipeDeleted {
+                name: Verbatim::new("billing"),
+            },
+        )
         .await
         .unwrap();
     for _ in 0..2 {
         audit.close_open_events().await.unwrap();
         let lines = audit.action(&event.audit_id).await.unwrap().unwrap().lines;
         assert_eq!(lines.len(), 2, "{lines:?}");
-        assert_eq!(lines[1].outcome.as_deref(), Some("unknown"));
+        assert_eq!(lines[1].outcome, Some(AuditOutcome::Unknown));
     }
+}
+
+fn text(text: &str) -> Option<String> {
+    Some(text.to_owned())
+}
+
+fn outcome(outcome: AuditOutcome) -> Option<OutcomeFilter> {
+    Some(OutcomeFilter::Is(outcome))
+}
+
+fn soon() -> Timestamp {
+    Timestamp(clock::now().0 + 1)
 }
 
 #[tokio::test]
@@ -140,157 +167,46 @@ async fn filters_select_matching_entries() {
     audit
         .record_denial(
             author("bob_", "::1"),
-            "login",
+            AuditKind::Login,
             None,
             None,
-            "no such user".to_owned(),
+            denial(),
         )
         .await;
 
-    let text = |text: &str| Some(text.to_owned());
-    let newest = Timestamp(clock::now().0 + 1);
-    for (filter, seqs) in [
-        (Filter::default(), vec![4, 3, 2, 1]),
+    type Case = (fn(&mut Filter), &'static [u64]);
+    let cases: [Case; 20] = [
+        (|_| {}, &[4, 3, 2, 1]),
+        (|f| f.after = Some(3), &[2, 1]),
+        (|f| f.newest = true, &[4, 3, 2]),
+        (|f| f.who = text("ANN"), &[3, 2, 1]),
+        (|f| f.who = text("10.0.0"), &[3, 2, 1]),
+        (|f| f.who = text("bob_"), &[4]),
+        (|f| f.who = text("bo_"), &[]),
+        (|f| f.kinds = vec![AuditKind::Login, AuditKind::Mute], &[4]),
+        (|f| f.cluster = text("c"), &[3, 2, 1]),
+        (|f| f.path = ZnodePath::parse("/l").ok(), &[3, 2, 1]),
+        (|f| f.path = ZnodePath::parse("/l/x").ok(), &[2, 1]),
+        (|f| f.path = ZnodePath::parse("/").ok(), &[4, 3, 2, 1]),
+        (|f| f.outcome = outcome(AuditOutcome::Refused), &[2]),
+        (|f| f.outcome = outcome(AuditOutcome::Denied), &[4]),
+        (|f| f.outcome = Some(OutcomeFilter::Open), &[3]),
+        (|f| f.text = text("0% g"), &[2]),
+        (|f| (f.text, f.ignores_details) = (text("0% g"), true), &[]),
+        (|f| f.text = text("ops-1"), &[3, 2, 1]),
+        (|f| f.from = Some(soon()), &[]),
         (
-            Filter {
-                after: Some(3),
-                ..Filter::default()
-            },
-            vec![2, 1],
+            |f| (f.to, f.text) = (Some(soon()), text("stuck")),
+            &[3, 2, 1],
         ),
-        (
-            Filter {
-                newest: true,
-                ..Filter::default()
-            },
-            vec![4, 3, 2],
-        ),
-        (
-            Filter {
-                who: text("ANN"),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-        (
-            Filter {
-                who: text("10.0.0"),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-        (
-            Filter {
-                who: text("bob_"),
-                ..Filter::default()
-            },
-            vec![4],
-        ),
-        (
-            Filter {
-                who: text("bo_"),
-                ..Filter::default()
-            },
-            vec![],
-        ),
-        (
-            Filter {
-                kinds: vec!["login".into(), "other".into()],
-                ..Filter::default()
-            },
-            vec![4],
-        ),
-        (
-            Filter {
-                cluster: text("c"),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-        (
-            Filter {
-                path: ZnodePath::parse("/l").ok(),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-        (
-            Filter {
-                path: ZnodePath::parse("/l/x").ok(),
-                ..Filter::default()
-            },
-            vec![2, 1],
-        ),
-        (
-            Filter {
-                path: ZnodePath::parse("/").ok(),
-                ..Filter::default()
-            },
-            vec![4, 3, 2, 1],
-        ),
-        (
-            Filter {
-                path: ZnodePath::parse("/l/").ok(),
-                ..Filter::default()
-            },
-            vec![4, 3, 2, 1],
-        ),
-        (
-            Filter {
-                outcome: text("refused"),
-                ..Filter::default()
-            },
-            vec![2],
-        ),
-        (
-            Filter {
-                outcome: text("denied"),
-                ..Filter::default()
-            },
-            vec![4],
-        ),
-        (
-            Filter {
-                outcome: text("open"),
-                ..Filter::default()
-            },
-            vec![3],
-        ),
-        (
-            Filter {
-                text: text("0% g"),
-                ..Filter::default()
-            },
-            vec![2],
-        ),
-        (
-            Filter {
-                text: text("ops-1"),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-        (
-            Filter {
-                from: Some(newest),
-                ..Filter::default()
-            },
-            vec![],
-        ),
-        (
-            Filter {
-                to: Some(newest),
-                text: text("stuck"),
-                ..Filter::default()
-            },
-            vec![3, 2, 1],
-        ),
-    ] {
-        assert_eq!(
-            matching_entries(&audit, filter.clone()).await,
-            seqs,
-            "{filter:?}"
-        );
+    ];
+
+    for (set, expected) in cases {
+        let mut filter = Filter::default();
+        set(&mut filter);
+
+        let found = matching_entries(&audit, filter.clone()).await;
+        assert_eq!(found, expected, "{filter:?}");
     }
 
     let page = audit.page(Filter::default(), 3).await.unwrap();
@@ -400,6 +316,11 @@ async fn verify_reports_first_tampered_entry() {
             "DELETE FROM log WHERE seq = 2; DELETE FROM image WHERE line = 2",
             2,
         ),
+        (
+            "UPDATE log SET format = NULL, has_marker = NULL WHERE seq = 3",
+            3,
+        ),
+        ("ALTER TABLE log DROP COLUMN fact", 2),
         ("DELETE FROM log WHERE seq = 1", 1),
         (
             "UPDATE log SET seq = 99 WHERE seq = 2; UPDATE log SET seq = 2 WHERE seq = 4; UPDATE log SET seq = 4 WHERE seq = 99",
@@ -473,7 +394,9 @@ async fn entry_hash_covers_every_column() {
             // Another value of the same type, even if the column was NULL.
             let other = match column {
                 "seq" => "seq + 10",
-                "at" | "czxid" | "version" | "session" => &format!("coalesce({column}, 6) + 1"),
+                "at" | "czxid" | "version" | "session" | "format" | "has_marker" => {
+                    &format!("coalesce({column}, 6) + 1")
+                }
                 "images" => "zeroblob(32)",
                 _ => &format!("coalesce({column}, '') || 'x'"),
             };
@@ -529,7 +452,7 @@ async fn verify_finds_every_flipped_byte() {
 #[tokio::test]
 async fn denials_above_the_limit_are_counted() {
     let (_folder, audit) = new_log();
-    let deny = || audit.record_denial(author("eve", "::1"), "login", None, None, "no".to_owned());
+    let deny = || audit.record_denial(author("eve", "::1"), AuditKind::Login, None, None, denial());
     for _ in 0..100 {
         deny().await;
     }
@@ -548,10 +471,16 @@ async fn denials_above_the_limit_are_counted() {
         .items
         .remove(0);
     assert_eq!(
-        newest.detail.as_deref(),
-        Some("no; 40 earlier denials were not recorded")
+        newest.detail,
+        Some(
+            AuditDetail::Denied {
+                refusal: denial(),
+                suppressed: 40
+            }
+            .into()
+        )
     );
-    assert_eq!(newest.outcome.as_deref(), Some("denied"));
+    assert_eq!(newest.outcome, Some(AuditOutcome::Denied));
 }
 
 #[test]

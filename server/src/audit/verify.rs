@@ -5,12 +5,12 @@
 
 use std::path::{Path, PathBuf};
 
-use rusqlite::Connection;
 use rusqlite::types::ValueRef;
+use rusqlite::{Connection, Row};
 
-use super::archive;
-use super::entry::{COLUMNS, Hash, ZERO_HASH, entry_hash, last_anchor};
+use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
 use super::store::{self, snapshots_hash};
+use super::{archive, legacy};
 use crate::storage::open_read_only;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +116,31 @@ fn defect<T>(reason: impl Into<String>) -> Result<T, Defect> {
     Err(Defect(reason.into()))
 }
 
+/// Checks that a row is the unchanged entry after `last`, and returns its link.
+fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Result<Link, Defect> {
+    let seq = row.get::<_, i64>("seq")?.cast_unsigned();
+    if seq != last.seq + 1 {
+        return defect(format!("it is missing; the next entry is {seq}"));
+    }
+    if row.get::<_, Hash>("prev_hash")? != last.hash {
+        return defect("it does not contain the hash of the entry before it");
+    }
+
+    // Verification never migrates, so an old file lacks the newer columns.
+    let values = COLUMNS.map(|column| row.get_ref(column).unwrap_or(ValueRef::Null));
+    let hash: Hash = row.get("hash")?;
+    if entry_hash(&last.hash, legacy::hashed_values(&values).iter().copied()) != hash {
+        return defect("it was changed after it was written");
+    }
+
+    if let ValueRef::Blob(snapshots) = row.get_ref("images")?
+        && *snapshots != snapshots_hash(connection, seq)?
+    {
+        return defect("the znodes that were saved with it were changed");
+    }
+    Ok((seq, hash))
+}
+
 fn check(
     path: &Path,
     last: &mut LastEntry,
@@ -137,36 +162,11 @@ fn check(
         .iter()
         .filter(|expected| expected.seq > last.seq)
         .collect();
-    let sql = format!(
-        "SELECT {}, prev_hash, hash FROM log ORDER BY seq",
-        COLUMNS.join(", ")
-    );
-    let mut statement = connection.prepare(&sql)?;
+    let mut statement = connection.prepare("SELECT * FROM log ORDER BY seq")?;
     let mut rows = statement.query([])?;
 
     while let Some(row) = rows.next()? {
-        let seq = row.get::<_, i64>(0)?.cast_unsigned();
-        if seq != last.seq + 1 {
-            return defect(format!("it is missing; the next entry is {seq}"));
-        }
-
-        let values = (0..COLUMNS.len())
-            .map(|column| row.get_ref(column))
-            .collect::<Result<Vec<_>, _>>()?;
-        let (previous, hash): (Hash, Hash) = (row.get(COLUMNS.len())?, row.get(COLUMNS.len() + 1)?);
-        if previous != last.hash {
-            return defect("it does not contain the hash of the entry before it");
-        }
-        if entry_hash(&last.hash, values.iter().copied()) != hash {
-            return defect("it was changed after it was written");
-        }
-        // The hash of the saved znodes is the last column.
-        if let Some(ValueRef::Blob(snapshots)) = values.last()
-            && *snapshots != snapshots_hash(connection, seq)?
-        {
-            return defect("the znodes that were saved with it were changed");
-        }
-
+        let (seq, hash) = check_entry(connection, row, last)?;
         if expected
             .iter()
             .any(|expected| expected.seq == seq && expected.hash != hash)

@@ -9,15 +9,17 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::api::{
-    ApprovalRequired, ExecuteRequest, FreezeBody, PermissionBody, PermissionsBody, PlanBody,
-    UserBody,
+    ApprovalRequired, AuditDetail, AuditKind, ExecuteRequest, FreezeBody, PermissionBody,
+    PermissionsBody, PlanBody, UserBody,
 };
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Action, RefusalCode};
 
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, PathQuery, Query, parse_path};
 use super::{Problem, health};
 use crate::actions::{ActionContext, ExecuteError};
 use crate::app::{App, ClusterContext};
+use crate::audit;
 use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 
@@ -107,21 +109,20 @@ pub(super) async fn freeze(
         ));
     }
 
-    let (permission, verb) = if on {
-        (Permission::Freeze, "freeze")
-    } else {
-        (Permission::Unfreeze, "unfreeze")
+    let (permission, detail) = {
+        let reason = Verbatim::new(&reason);
+        if on {
+            (Permission::Freeze, AuditDetail::Frozen { reason })
+        } else {
+            (Permission::Unfreeze, AuditDetail::Unfrozen { reason })
+        }
     };
-    app.authorize_change(&principal, permission, "freeze")
+    app.authorize_change(&principal, permission, AuditKind::Freeze)
         .await?;
 
     let event = app
         .audit
-        .record_event_intent(
-            &principal,
-            "freeze",
-            format!("{verb} all actions: {reason}"),
-        )
+        .record_event_intent(&principal, AuditKind::Freeze, detail)
         .await;
 
     // Freezing must work on a full disk. Unfreezing needs the audit log.
@@ -135,7 +136,9 @@ pub(super) async fn freeze(
         Err(error) => Some(error_chain(&error)),
     };
     if let Some(event) = event {
-        app.audit.record_event_outcome(event, error.clone()).await;
+        app.audit
+            .record_event_outcome(event, error.as_ref().map(audit::failure))
+            .await;
     }
 
     if let Some(error) = error {

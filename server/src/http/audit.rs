@@ -6,19 +6,18 @@ use axum::Json;
 use axum::extract::{Path, State};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage};
+use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::{Bytes, RefusalCode, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::App;
-use crate::audit::{AuditError, Filter};
+use crate::audit::{AuditError, Filter, OutcomeFilter};
 use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 pub(super) use export::export;
 
 const MAX_FILTER_CHARS: usize = 200;
-const MAX_KINDS: usize = 32;
 
 /// The filters of the log.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -60,7 +59,7 @@ pub(super) async fn page(
     }
 
     let limit = parse_limit(query.limit, 100)?;
-    let filter = parse_filter(own_subject(&app, &principal), query)?;
+    let filter = parse_filter(&app, &principal, query)?;
     let mut page = app
         .audit
         .page(filter, limit)
@@ -140,7 +139,7 @@ fn own_subject(app: &App, principal: &Principal) -> Option<String> {
     all.is_err().then(|| principal.subject.clone())
 }
 
-fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Problem> {
+fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<Filter, Problem> {
     let text = |key: &str, value: Option<String>| match value {
         Some(text) if text.chars().count() > MAX_FILTER_CHARS => Err(Problem::bad_request(
             format!("`{key}` must have at most {MAX_FILTER_CHARS} characters"),
@@ -148,34 +147,29 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
         value => Ok(value.filter(|text| !text.is_empty())),
     };
 
-    let kinds: Vec<String> = text("kind", query.kind)?
+    let kinds = text("kind", query.kind)?;
+    let kinds: Result<Vec<AuditKind>, _> = kinds
         .iter()
         .flat_map(|kinds| kinds.split(','))
-        .map(str::to_owned)
+        .map(str::parse)
         .collect();
-    let is_kind = |text: &String| {
-        !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c == '_')
-    };
-    if kinds.len() > MAX_KINDS || !kinds.iter().all(is_kind) {
-        return Err(Problem::bad_request(
+    let kinds = kinds.map_err(|_| {
+        Problem::bad_request(
             "`kind` must be one or more kinds of entries, for example release,requeue",
-        ));
-    }
+        )
+    })?;
 
-    let outcome = text("outcome", query.outcome)?;
-    let known = ["done", "refused", "unknown", "denied", Filter::OPEN_OUTCOME];
-    if outcome
-        .as_ref()
-        .is_some_and(|outcome| !known.contains(&outcome.as_str()))
-    {
-        return Err(Problem::bad_request(
-            "`outcome` must be done, refused, unknown, denied or open",
-        ));
-    }
+    let outcome = text("outcome", query.outcome)?.map(|name| match name.as_str() {
+        "open" => Ok(OutcomeFilter::Open),
+        name => name.parse().map(OutcomeFilter::Is),
+    });
+    let outcome = outcome.transpose().map_err(|_| {
+        Problem::bad_request("`outcome` must be done, refused, unknown, denied or open")
+    })?;
 
     Ok(Filter {
         after: query.after,
-        subject,
+        subject: own_subject(app, principal),
         who: text("who", query.who)?,
         kinds,
         cluster: text("cluster", query.cluster)?,
@@ -189,6 +183,7 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
         from: query.from,
         to: query.to,
         text: text("q", query.q)?,
+        ignores_details: !app.authorizer.policy().is_unrestricted(principal.role),
         newest: query.each == Some(Granularity::Action),
     })
 }

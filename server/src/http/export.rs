@@ -15,6 +15,7 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::{
     AclEntry, Bytes, ClusterStatus, RefusalCode, RevisionId, SessionId, Timestamp, ZnodePath,
 };
@@ -138,15 +139,12 @@ pub(super) async fn export(
 
     let znodes = revision.descendants(&path) + 1;
     let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);
-    let detail = format!(
-        "{znodes} znodes{}",
-        if with_acls { " with their ACLs" } else { "" }
-    );
+    let detail = AuditDetail::Exported { znodes, with_acls };
 
     let principal = &context.principal;
     let name = context.name();
     app.audit
-        .record_cluster_event(principal, "export", name, Some(&path), detail)
+        .record_cluster_event(principal, AuditKind::Export, name, Some(&path), detail)
         .await?;
 
     let at = clock::now();

@@ -9,9 +9,10 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_cluster::IncidentRecord;
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::{Event, EventKind, Finding, RefusalCode, Timestamp, ZnodePath};
 
@@ -111,7 +112,7 @@ pub(super) async fn mute(
         .authorizer
         .check_at(principal, Permission::Mute, path, cluster);
     app.audit
-        .record_if_denied(principal, "mute", Some(cluster), path, allowed)
+        .record_if_denied(principal, AuditKind::Mute, Some(cluster), path, allowed)
         .await?;
 
     let IncidentRecord {
@@ -125,13 +126,20 @@ pub(super) async fn mute(
     }
 
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
-    let scope = format!("incident {number} ({}, {})", finding.code, finding.about);
-    let detail = match until {
-        Some(until) => format!("mute {scope} until {until:#}"),
-        None => format!("end the mute of {scope}"),
+    let detail = {
+        let incident = *number;
+        let finding = Verbatim::new(finding.code.to_string());
+        match until {
+            Some(until) => AuditDetail::Muted {
+                incident,
+                finding,
+                until,
+            },
+            None => AuditDetail::Unmuted { incident, finding },
+        }
     };
     app.audit
-        .record_cluster_event(principal, "mute", cluster, path, detail)
+        .record_cluster_event(principal, AuditKind::Mute, cluster, path, detail)
         .await?;
     context.cluster.mute_incident(*number, until);
     Ok(Json(incident(&context, &id).await?))
@@ -210,8 +218,9 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
         .app
         .authorizer
         .visibility(&context.principal, context.name());
-    let is_action =
-        |entry: &&AuditEntry| entry.kind != "export" && entry.outcome.as_deref() != Some("denied");
+    let is_action = |entry: &&AuditEntry| {
+        entry.kind != AuditKind::Export && entry.outcome != Some(AuditOutcome::Denied)
+    };
     let mut actions: Vec<Event> = entries
         .iter()
         .rev()
@@ -245,10 +254,7 @@ fn to_event(entry: &AuditEntry) -> Event {
         .path
         .as_deref()
         .and_then(|path| ZnodePath::parse(path).ok());
-    let note = Some(describe_action(
-        entry,
-        entry.outcome.as_deref().unwrap_or("running"),
-    ));
+    let note = Some(describe_action(entry, entry.outcome));
 
     Event {
         seq: entry.seq,
@@ -378,8 +384,8 @@ mod tests {
     fn entry(at: i64, path: Option<&str>, kind: &str) -> Event {
         let author =
             crate::audit::Author::unauthenticated("ann", std::net::IpAddr::from([127, 0, 0, 1]));
-        let entry = crate::audit::new_action(author, "id", kind);
-        let outcome = Some("done".to_owned());
+        let entry = crate::audit::new_action(author, "id", kind.parse().unwrap());
+        let outcome = Some(AuditOutcome::Done);
         let reason = Some("it *hung*".to_owned());
 
         to_event(&AuditEntry {

@@ -9,9 +9,12 @@ use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::{Extension, Json};
 use serde::Deserialize;
 use zeroize::Zeroizing;
-use zooscope_protocol::RefusalCode;
-use zooscope_protocol::api::{LoginMethod, LoginRequest, SignInSession, StepUpRequest};
+use zooscope_protocol::api::{
+    AuditDetail, AuditKind, LoginMethod, LoginRequest, SignInSession, StepUpRequest,
+};
 use zooscope_protocol::auth::{AuthMode, SignInError};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Refusal, RefusalCode};
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
@@ -54,7 +57,7 @@ pub(super) async fn sign_in(
             // Don't log the name: users sometimes type their password there.
             let author = Author::unauthenticated("unknown", address);
             app.audit
-                .record_denial(author, "login", None, None, refusal.to_string())
+                .record_denial(author, AuditKind::Login, None, None, refusal.clone())
                 .await;
             Err(refusal.into())
         }
@@ -67,8 +70,10 @@ async fn record_login(app: &App, principal: &Principal) {
     app.audit
         .record_event(
             principal,
-            "login",
-            format!("signed in ({})", principal.mode),
+            AuditKind::Login,
+            AuditDetail::SignedIn {
+                mode: principal.mode,
+            },
         )
         .await;
 }
@@ -162,7 +167,7 @@ pub(super) async fn sign_out(
         app.authenticator.sessions.end(key);
         tracing::info!(subject, "user signed out");
         app.audit
-            .record_event(principal, "login", "signed out".to_owned())
+            .record_event(principal, AuditKind::Login, AuditDetail::SignedOut)
             .await;
     }
     let expired = app.authenticator.cookies.set_session("", "Strict", Some(0));
@@ -191,13 +196,17 @@ pub(super) async fn step_up(
     {
         Ok(authenticated) => {
             app.audit
-                .record_event(&principal, "login", "authenticated again".to_owned())
+                .record_event(
+                    &principal,
+                    AuditKind::Login,
+                    AuditDetail::AuthenticatedAgain,
+                )
                 .await;
             start_session(&app, &headers, authenticated).await
         }
         Err(refusal) => {
             app.audit
-                .record_denial(&principal, "login", None, None, refusal.to_string())
+                .record_denial(&principal, AuditKind::Login, None, None, refusal.clone())
                 .await;
             Err(refusal.into())
         }
@@ -313,9 +322,14 @@ pub(super) async fn oidc_backchannel(
     tracing::info!(subject, ended, "the OpenID provider signed a user out");
 
     if ended > 0 {
-        let detail = format!("the provider signed {subject} out of {ended} sessions");
+        let detail = AuditDetail::SignedOutByProvider {
+            subject: Verbatim::new(subject),
+            sessions: ended as u64,
+        };
         let author = Author::unauthenticated("the OpenID provider", address);
-        app.audit.record_event(author, "logout", detail).await;
+        app.audit
+            .record_event(author, AuditKind::Logout, detail)
+            .await;
     }
     Ok(StatusCode::OK)
 }
@@ -335,7 +349,13 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
     app.audit
-        .record_denial(author, "login", None, None, error.to_string())
+        .record_denial(
+            author,
+            AuditKind::Login,
+            None,
+            None,
+            Refusal::new(RefusalCode::BadLogin, error.to_string()),
+        )
         .await;
 
     let shown = match error {
@@ -396,8 +416,10 @@ async fn end_own_sessions(
         app.audit
             .record_event(
                 principal,
-                "sign_out",
-                format!("ended {ended} of their own sessions"),
+                AuditKind::SignOut,
+                AuditDetail::SessionsEnded {
+                    count: ended as u64,
+                },
             )
             .await;
     }

@@ -3,13 +3,15 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use zooscope_model::{DeclarationError, DeclaredRecipe, built_in_recipes};
-use zooscope_protocol::api::RecipesBody;
+use zooscope_protocol::api::{AuditDetail, AuditKind, RecipesBody};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, RefusalCode};
 
 use super::Problem;
 use super::extractors::Body;
 use crate::app::{App, ClusterContext};
+use crate::audit;
 use crate::auth::{Permission, Principal};
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
@@ -72,7 +74,10 @@ pub(super) async fn create(
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
     let (_, toml) = validate(declaration.clone())?;
-    let detail = format!("save the recipe `{}`:\n{toml}", declaration.name);
+    let detail = AuditDetail::RecipeSaved {
+        name: Verbatim::new(&declaration.name),
+        toml: Verbatim::new(toml),
+    };
     change(app, &principal, detail, |app| app.recipes.add(declaration)).await
 }
 
@@ -84,7 +89,10 @@ pub(super) async fn replace(
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
     let (_, toml) = validate(declaration.clone())?;
-    let detail = format!("change the recipe `{name}`:\n{toml}");
+    let detail = AuditDetail::RecipeChanged {
+        name: Verbatim::new(&name),
+        toml: Verbatim::new(toml),
+    };
     change(app, &principal, detail, move |app| {
         app.recipes.replace(&name, declaration)
     })
@@ -96,7 +104,9 @@ pub(super) async fn delete(
     principal: Principal,
     Path(name): Path<String>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let detail = format!("delete the recipe `{name}`");
+    let detail = AuditDetail::RecipeDeleted {
+        name: Verbatim::new(&name),
+    };
     change(app, &principal, detail, move |app| {
         app.recipes.remove(&name)
     })
@@ -107,14 +117,14 @@ pub(super) async fn delete(
 async fn change(
     app: App,
     principal: &Principal,
-    detail: String,
+    detail: AuditDetail,
     change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
 ) -> Result<Json<RecipesBody>, Problem> {
-    app.authorize_change(principal, Permission::DeclareRecipe, "recipe")
+    app.authorize_change(principal, Permission::DeclareRecipe, AuditKind::Recipe)
         .await?;
     let event = app
         .audit
-        .record_event_intent(principal, "recipe", detail)
+        .record_event_intent(principal, AuditKind::Recipe, detail)
         .await?;
 
     let own = app.clone();
@@ -122,7 +132,7 @@ async fn change(
         .await
         .map_err(|error| internal_error(&error))?;
     app.audit
-        .record_event_outcome(event, changed.as_ref().err().map(ToString::to_string))
+        .record_event_outcome(event, changed.as_ref().err().map(audit::failure))
         .await;
     changed.map_err(|error| match error {
         ChangeError::Invalid(DeclarationError::NameTaken) => Problem::new(

@@ -8,7 +8,8 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
+use rusqlite_migration::{M, Migrations};
 
 const LOCK_FILE: &str = "console.lock";
 /// The version of the data folder. Raise it when older releases can no longer use the folder.
@@ -144,15 +145,18 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     created.map_err(|source| FileError::new("create", path, source))
 }
 
-/// Opens a database for writing. An empty file gets the schema. Also returns the schema version that the file has.
+/// Opens a database for writing, and applies the migrations that it lacks, in one transaction. Each migration is SQL, and raises
+/// the schema version by one.
+///
+/// Also returns the schema version that the file has now. It is not the number of migrations if a newer release has written the
+/// file, which then stays unchanged.
 ///
 /// # Errors
-/// If the file is missing or damaged, or stays locked for 5 s.
+/// If the file is missing or damaged, cannot be written, or stays locked for 5 s.
 pub fn open_database(
     path: &Path,
     synchronous: &str,
-    version: i64,
-    schema: &str,
+    migrations: &[&str],
 ) -> rusqlite::Result<(Connection, i64)> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut connection = Connection::open_with_flags(path, flags)?;
@@ -162,15 +166,28 @@ pub fn open_database(
     connection.pragma_update(None, "trusted_schema", false)?;
     connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
 
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let mut found = schema_version(&transaction)?;
-    if found == 0 {
-        transaction.execute_batch(schema)?;
-        transaction.pragma_update(None, "user_version", version)?;
-        found = version;
+    let found = schema_version(&connection)?;
+    if usize::try_from(found).is_ok_and(|found| found < migrations.len()) {
+        migrate(&mut connection, migrations)?;
     }
-    transaction.commit()?;
-    Ok((connection, found))
+
+    let version = schema_version(&connection)?;
+    Ok((connection, version))
+}
+
+fn migrate(connection: &mut Connection, migrations: &[&str]) -> rusqlite::Result<()> {
+    let migrations = Migrations::from_iter(migrations.iter().copied().map(M::up));
+
+    // Callers tell a damaged file from a full disk by SQLite's own error.
+    migrations
+        .to_latest(connection)
+        .map_err(|error| match error {
+            rusqlite_migration::Error::RusqliteError { err, .. } => err,
+            other => {
+                let code = ffi::Error::new(ffi::SQLITE_ERROR);
+                rusqlite::Error::SqliteFailure(code, Some(other.to_string()))
+            }
+        })
 }
 
 fn schema_version(connection: &Connection) -> rusqlite::Result<i64> {

@@ -6,6 +6,7 @@ use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
+use zooscope_protocol::api::AuditOutcome;
 use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
@@ -207,7 +208,10 @@ impl Version {
 
             changed == Some((self.czxid, self.number))
                 && entry.path.as_deref() == Some(self.path.as_str())
-                && !matches!(entry.outcome.as_deref(), Some("refused" | "denied"))
+                && !matches!(
+                    entry.outcome,
+                    Some(AuditOutcome::Refused | AuditOutcome::Denied)
+                )
         });
         Ok(entry.map(|entry| entry.who))
     }

@@ -93,7 +93,7 @@ impl RecordingFile {
             .map_err(|source| FileError::new("create", path, source))?;
 
         // A power failure may lose the last seconds, but never damages the file.
-        let (connection, _) = open_database(path, "normal", SCHEMA_VERSION, SCHEMA)?;
+        let (connection, _) = open_database(path, "normal", &[SCHEMA])?;
         connection.set_prepared_statement_cache_capacity(32);
 
         let file = Self {

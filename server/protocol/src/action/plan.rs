@@ -31,7 +31,6 @@ pub struct Plan {
     pub digest: String,
     pub action: Action,
     /// The affected lock or queue, or the first of several.
-    #[serde(alias = "subject")]
     pub scope: ZnodePath,
     /// The operations of the transaction, in order.
     pub steps: Vec<Step>,
@@ -85,7 +84,6 @@ pub enum Step {
         version: i32,
     },
     /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
-    #[serde(rename = "ask")]
     RequestRelease {
         path: ZnodePath,
         /// The expected data version.
@@ -114,14 +112,12 @@ pub enum Step {
         version: i32,
     },
     /// Create a persistent directory without data, if it does not exist.
-    #[serde(rename = "directory")]
     CreateDirectory {
         path: ZnodePath,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
     },
     /// Create the znode that stores the origin of a dead letter, with the item's ACL.
-    #[serde(rename = "origin")]
     CreateOrigin {
         /// The new znode.
         path: ZnodePath,
@@ -258,23 +254,5 @@ impl ExpectedZnode {
             version: self.version,
             session: self.session,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn plan_without_facts_is_read_from_the_audit_log() {
-        let stored = r#"{"digest":"d","action":{"type":"restore","audit_id":"1"},"subject":"/a","steps":[],"identities":[],
-            "guards":[{"code":"name_is_free","sentence":"Free."}],"warnings":[{"code":"hands_off","sentence":"Kafka."}],
-            "effects":[{"code":"is_restored","sentence":"Back."}],"confirm":{"what":"the name","expected":"a"},
-            "excluded":[{"path":"/a/b","code":"changed","detail":"gone"}]}"#;
-
-        let plan: Plan = serde_json::from_str(stored).unwrap();
-        assert_eq!(plan.warnings[0].code(), WarningCode::Protection);
-        assert_eq!(plan.effects[0].to_string(), "Back.");
-        assert_eq!(plan.confirm.what.to_string(), "the name");
     }
 }

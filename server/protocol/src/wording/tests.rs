@@ -8,6 +8,7 @@ use crate::fact::{Client, Excerpt, Fact, FactPath, Statement};
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
+mod audit;
 mod effect;
 mod guard;
 mod plan_refusal;

@@ -9,6 +9,7 @@ use zooscope_model::{Revision, plan, plan_tree_part};
 use zooscope_protocol::action::Batch;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, BulkState};
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::{Batching, BulkItem, BulkJob};
@@ -18,7 +19,6 @@ use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
-use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
 use crate::zookeeper::{Error, SessionHandle};
 
@@ -258,7 +258,7 @@ impl BulkRun {
         let audit_id = operation_id(self.context.name(), &digests, &key);
         let mut execution =
             Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
-        execution.entry.detail = Some(job_detail(&self.job.plan.digest));
+        execution.entry.job = Some(self.job.plan.digest.clone());
         if execution.restored.is_empty() {
             execution.entry.path = Some(execution.plan.scope.to_string());
         }
@@ -379,6 +379,7 @@ impl BulkRun {
             .iter()
             .find(|(old, _)| old == path)
             .map(|(_, new)| new.clone());
+        let detail = detail.map(|detail| Statement::from(detail).to_string());
         let result = result(path, BulkOutcome::Done, detail, Some(audit_id));
         self.job.add_result(BulkResult { created, ..result });
     }

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
 
-use super::{AuditQuery, own_subject, parse_filter, read_error, redact};
+use super::{AuditQuery, parse_filter, read_error, redact};
 use crate::app::App;
 use crate::audit::{AuditError, Filter};
 use crate::auth::Principal;
@@ -20,10 +20,30 @@ use crate::telemetry::error_chain;
 
 const ENTRIES_PER_CHUNK: usize = 500;
 
-const COLUMNS: [&str; 21] = [
-    "seq", "at", "audit_id", "phase", "cluster", "who", "subject", "role", "address", "kind",
-    "path", "reason", "ticket", "czxid", "version", "session", "outcome", "detail", "created",
-    "plan", "hash",
+const COLUMNS: [&str; 23] = [
+    "seq",
+    "at",
+    "audit_id",
+    "phase",
+    "cluster",
+    "who",
+    "subject",
+    "role",
+    "address",
+    "kind",
+    "path",
+    "reason",
+    "ticket",
+    "czxid",
+    "version",
+    "session",
+    "outcome",
+    "detail",
+    "created",
+    "plan",
+    "hash",
+    "has_marker",
+    "job",
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -93,7 +113,7 @@ pub(in crate::http) async fn export(
     let format = query
         .format
         .ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
-    let filter = parse_filter(own_subject(&app, &principal), query)?;
+    let filter = parse_filter(&app, &principal, query)?;
 
     // Read the first chunk before the response starts, to report an unreadable log as an error.
     let mut chunks = Box::pin(chunks(app, principal, filter, format));
@@ -157,7 +177,7 @@ fn chunks(
     })
 }
 
-fn cells(entry: &AuditEntry) -> [String; 21] {
+fn cells(entry: &AuditEntry) -> [String; COLUMNS.len()] {
     fn text(value: Option<impl ToString>) -> String {
         value.map(|value| value.to_string()).unwrap_or_default()
     }
@@ -166,13 +186,13 @@ fn cells(entry: &AuditEntry) -> [String; 21] {
         entry.seq.to_string(),
         entry.at.to_string(),
         entry.audit_id.clone(),
-        entry.phase.name().to_owned(),
+        entry.phase.to_string(),
         entry.cluster.clone(),
         entry.who.clone(),
         entry.subject.clone(),
         text(entry.role),
         text(entry.address),
-        entry.kind.clone(),
+        entry.kind.to_string(),
         text(entry.path.as_ref()),
         text(entry.reason.as_ref()),
         text(entry.ticket.as_ref()),
@@ -184,6 +204,8 @@ fn cells(entry: &AuditEntry) -> [String; 21] {
         text(entry.created.as_ref()),
         text(entry.plan.as_ref()),
         entry.hash.clone(),
+        text(entry.has_marker),
+        text(entry.job.as_ref()),
     ]
 }
 

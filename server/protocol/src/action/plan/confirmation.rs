@@ -1,6 +1,6 @@
 //! The text that an operator types before a plan is executed.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "facts")]
 use crate::escape::escape_invisible;
@@ -11,7 +11,6 @@ use crate::fact::{Statement, fact};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Confirmation {
     /// A description of the text, such as `the name of the lock`.
-    #[serde(deserialize_with = "statement_or_text")]
     pub what: Statement<Prompt>,
     /// The expected text, ignoring case.
     pub expected: String,
@@ -58,19 +57,6 @@ impl Confirmation {
     /// Whether a typed text is the expected one. Spaces around it are ignored.
     pub fn accepts(&self, typed: &str) -> bool {
         !self.expected.is_empty() && typed.trim().eq_ignore_ascii_case(&self.expected)
-    }
-}
-
-fn statement_or_text<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Statement<Prompt>, D::Error> {
-    if !deserializer.is_human_readable() {
-        return Statement::deserialize(deserializer);
-    }
-
-    match serde_json::Value::deserialize(deserializer)? {
-        serde_json::Value::String(text) => Ok(Statement::without_fact(PromptCode::Unknown, text)),
-        statement => Statement::deserialize(statement).map_err(serde::de::Error::custom),
     }
 }
 

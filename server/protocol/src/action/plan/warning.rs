@@ -86,7 +86,6 @@ fact!(
         },
         /// The plan is refused unless a rule of the policy allows the action by name.
         // Audit logs contain the alias.
-        #[serde(alias = "hands_off")]
         Protection {
             protection: Protection,
         },

@@ -1,0 +1,124 @@
+//! The details of audit entries. The log stores them as JSON, so a changed variant turns old entries into plain sentences.
+
+use crate::fact::{FactPath, Statement, Verbatim, fact};
+use crate::{ActionKind, AuthMode, Refusal, Timestamp};
+
+fact!(
+    #[code(AuditDetailCode)]
+    /// What happened, in addition to the kind and the outcome of an entry.
+    pub enum AuditDetail {
+        ApprovedBy {
+            user: Verbatim,
+        },
+        /// Znodes were saved, so that the action can be undone.
+        ZnodesSaved {
+            count: u64,
+            first: Option<FactPath>,
+        },
+        /// After a request to release.
+        HolderReleased,
+        /// After a request to release.
+        HolderKeptLock,
+        /// Some ACLs were replaced, and `count` others were not. `refusal` is the reason for the `first` of these.
+        ZnodesSkipped {
+            count: u64,
+            first: FactPath,
+            refusal: Refusal,
+        },
+        /// The transaction had no commit marker.
+        OutcomeLikely,
+        /// A later entry has the outcome.
+        OutcomePending,
+        OutcomeUnknowable,
+        Refused {
+            refusal: Refusal,
+        },
+        /// `suppressed` earlier denials exceeded the limit per minute, and have no entry.
+        Denied {
+            refusal: Refusal,
+            suppressed: u32,
+        },
+        /// A change of the console's own settings failed.
+        Failed {
+            error: Verbatim,
+        },
+        /// The server stopped between the intent and the outcome of a change.
+        Interrupted {
+            change: Option<Box<Statement<AuditDetail>>>,
+        },
+        ApprovalRequested {
+            action: ActionKind,
+            digest: Verbatim,
+            reason: Verbatim,
+        },
+        ApprovalGiven {
+            digest: Verbatim,
+            requested_by: Verbatim,
+            reason: Verbatim,
+        },
+        ApprovalRejected {
+            digest: Verbatim,
+            requested_by: Verbatim,
+            reason: Verbatim,
+        },
+        JobStopped {
+            job: Verbatim,
+            scope: FactPath,
+        },
+        Frozen {
+            reason: Verbatim,
+        },
+        Unfrozen {
+            reason: Verbatim,
+        },
+        /// `finding` is the code of the incident's finding.
+        Muted {
+            incident: u64,
+            finding: Verbatim,
+            until: Timestamp,
+        },
+        Unmuted {
+            incident: u64,
+            finding: Verbatim,
+        },
+        Exported {
+            znodes: u64,
+            with_acls: bool,
+        },
+        RecipeSaved {
+            name: Verbatim,
+            toml: Verbatim,
+        },
+        RecipeChanged {
+            name: Verbatim,
+            toml: Verbatim,
+        },
+        RecipeDeleted {
+            name: Verbatim,
+        },
+        /// `hash` identifies the content of the configuration.
+        ConfigurationReloaded {
+            hash: Verbatim,
+        },
+        SignedIn {
+            mode: AuthMode,
+        },
+        AuthenticatedAgain,
+        SignedOut,
+        SignedOutByProvider {
+            subject: Verbatim,
+            sessions: u64,
+        },
+        SessionsEnded {
+            count: u64,
+        },
+        /// Confirms the anchor of the log: `seq` and `hash` are those of the last archived entry.
+        Archived {
+            seq: u64,
+            hash: Verbatim,
+            file: Verbatim,
+        },
+        /// Another version has written the entry. Only its sentence is known.
+        Unrecognized,
+    }
+);

@@ -1,0 +1,78 @@
+//! The kinds of audit entries.
+
+use serde::{Deserialize, Serialize};
+use strum::{Display, EnumIter, EnumString, IntoStaticStr};
+
+use crate::ActionKind;
+
+/// What an audit entry is about: the `type` of an action, or an event of the console.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(Display, EnumIter, EnumString, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum AuditKind {
+    Release,
+    Revoke,
+    Evict,
+    Cure,
+    Requeue,
+    GiveBack,
+    DeadLetter,
+    Replay,
+    Delete,
+    DeleteTree,
+    Create,
+    SetData,
+    SetAcl,
+    Put,
+    Restore,
+    Batch,
+    /// An approval was requested, given or rejected.
+    Approval,
+    /// A bulk job was stopped. Its transactions have the kinds of their actions.
+    Bulk,
+    /// All actions were frozen or unfrozen.
+    Freeze,
+    /// The alerts of an incident were muted or unmuted.
+    Mute,
+    /// Znodes were exported.
+    Export,
+    /// A recipe was saved, changed or deleted.
+    Recipe,
+    /// The configuration was reloaded.
+    Configuration,
+    /// A user signed in, signed out, or authenticated again.
+    Login,
+    /// The OpenID provider signed a user out.
+    Logout,
+    /// A user ended sessions in other browsers.
+    SignOut,
+    /// Old entries were moved to an archive.
+    Archive,
+    /// A kind that this version does not know.
+    Other,
+}
+
+impl From<ActionKind> for AuditKind {
+    fn from(kind: ActionKind) -> Self {
+        match kind {
+            ActionKind::Release => Self::Release,
+            ActionKind::Revoke => Self::Revoke,
+            ActionKind::Evict => Self::Evict,
+            ActionKind::Cure => Self::Cure,
+            ActionKind::Requeue => Self::Requeue,
+            ActionKind::GiveBack => Self::GiveBack,
+            ActionKind::DeadLetter => Self::DeadLetter,
+            ActionKind::Replay => Self::Replay,
+            ActionKind::Delete => Self::Delete,
+            ActionKind::DeleteTree => Self::DeleteTree,
+            ActionKind::Create => Self::Create,
+            ActionKind::SetData => Self::SetData,
+            ActionKind::SetAcl => Self::SetAcl,
+            ActionKind::Put => Self::Put,
+            ActionKind::Restore => Self::Restore,
+            ActionKind::Batch => Self::Batch,
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The details of audit entries. Like refusals, they are clauses in lower case without a full stop.
+
+use super::Wording;
+use super::values::Verbatim;
+use crate::audit::AuditDetail;
+
+impl Wording for AuditDetail {
+    fn sentence(&self) -> String {
+        match self {
+            Self::ApprovedBy { user } => format!("approved by {}", user.text()),
+            Self::ZnodesSaved {
+                count: 1,
+                first: Some(path),
+            } => format!("`{}` was saved", path.text()),
+            Self::ZnodesSaved { count, .. } => format!("{count} znodes were saved"),
+            Self::HolderReleased => "the holder released the lock".to_owned(),
+            Self::HolderKeptLock => "the holder did not release the lock in time".to_owned(),
+            Self::ZnodesSkipped {
+                count,
+                first,
+                refusal,
+            } => {
+                format!(
+                    "skipped znodes: {count}; the first is `{}`: {refusal}",
+                    first.text()
+                )
+            }
+            Self::OutcomeLikely => OUTCOME_LIKELY.to_owned(),
+            Self::OutcomePending => OUTCOME_PENDING.to_owned(),
+            Self::OutcomeUnknowable => OUTCOME_UNKNOWABLE.to_owned(),
+            Self::Refused { refusal }
+            | Self::Denied {
+                refusal,
+                suppressed: 0,
+            } => refusal.to_string(),
+            Self::Denied {
+                refusal,
+                suppressed,
+            } => {
+                format!("{refusal}; {suppressed} earlier denials were not recorded")
+            }
+            Self::Failed { error } => error.text().to_owned(),
+            Self::Interrupted { change: None } => INTERRUPTED.to_owned(),
+            Self::Interrupted {
+                change: Some(change),
+            } => format!("{INTERRUPTED}: {change}"),
+            Self::ApprovalRequested {
+                action,
+                digest,
+                reason,
+            } => {
+                format!(
+                    "request approval of {action} ({}): {}",
+                    digest.text(),
+                    reason.text()
+                )
+            }
+            Self::ApprovalGiven {
+                digest,
+                requested_by,
+                reason,
+            } => decision("approve", digest, requested_by, reason),
+            Self::ApprovalRejected {
+                digest,
+                requested_by,
+                reason,
+            } => decision("reject", digest, requested_by, reason),
+            Self::JobStopped { job, scope } => {
+                format!("stop the bulk job {} in `{}`", job.text(), scope.text())
+            }
+            Self::Frozen { reason } => format!("freeze all actions: {}", reason.text()),
+            Self::Unfrozen { reason } => format!("unfreeze all actions: {}", reason.text()),
+            Self::Muted {
+                incident,
+                finding,
+                until,
+            } => {
+                format!(
+                    "mute incident {incident} ({}) until {until:#}",
+                    finding.text()
+                )
+            }
+            Self::Unmuted { incident, finding } => {
+                format!("unmute incident {incident} ({})", finding.text())
+            }
+            Self::Exported { znodes, with_acls } => export(*znodes, *with_acls),
+            Self::RecipeSaved { name, toml } => recipe("save", name, toml),
+            Self::RecipeChanged { name, toml } => recipe("change", name, toml),
+            Self::RecipeDeleted { name } => format!("delete the recipe `{}`", name.text()),
+            Self::ConfigurationReloaded { hash } => reload(hash),
+            Self::SignedIn { mode } => format!("signed in ({mode})"),
+            Self::AuthenticatedAgain => "authenticated again".to_owned(),
+            Self::SignedOut => "signed out".to_owned(),
+            Self::SignedOutByProvider { subject, sessions } => {
+                format!(
+                    "the provider ended {sessions} of the sessions of {}",
+                    subject.text()
+                )
+            }
+            Self::SessionsEnded { count } => format!("ended {count} of their own sessions"),
+            Self::Archived { seq, hash, file } => archive(*seq, hash, file),
+            Self::Unrecognized => "another version of Zooscope wrote this entry".to_owned(),
+        }
+    }
+}
+
+const OUTCOME_LIKELY: &str = "an ACL or a quota keeps the console from writing below /zooscope/ops, so this outcome is likely, but not certain";
+const OUTCOME_PENDING: &str = "the outcome is not known yet; see the next entry of this action";
+const OUTCOME_UNKNOWABLE: &str =
+    "the connection was lost, and nothing shows whether the action was executed; check the znodes";
+const INTERRUPTED: &str = "the server stopped during this change; check whether it was made";
+
+fn decision(verb: &str, digest: &Verbatim, requested_by: &Verbatim, reason: &Verbatim) -> String {
+    let decision = format!(
+        "{verb} the plan {} of {}",
+        digest.text(),
+        requested_by.text()
+    );
+    match reason.text() {
+        "" => decision,
+        reason => format!("{decision}: {reason}"),
+    }
+}
+
+fn export(znodes: u64, with_acls: bool) -> String {
+    let noun = if znodes == 1 { "znode" } else { "znodes" };
+    let acls = if with_acls { " with ACLs" } else { "" };
+    format!("{znodes} {noun}{acls}")
+}
+
+fn recipe(verb: &str, name: &Verbatim, toml: &Verbatim) -> String {
+    format!("{verb} the recipe `{}`:\n{}", name.text(), toml.text())
+}
+
+fn reload(hash: &Verbatim) -> String {
+    format!(
+        "reload users, tokens, roles and rules from the configuration {}",
+        hash.text()
+    )
+}
+
+fn archive(seq: u64, hash: &Verbatim, file: &Verbatim) -> String {
+    format!(
+        "the entries up to {seq} (hash {}) were moved to `{}`",
+        hash.text(),
+        file.text()
+    )
+}

@@ -1,0 +1,146 @@
+use super::{assert_sentences, path};
+use crate::action::refusal::ExecutionRefusal;
+use crate::audit::AuditDetail::{self, *};
+use crate::fact::Verbatim;
+use crate::{ActionKind, AuthMode, Refusal, Timestamp};
+
+#[test]
+fn details_of_audit_entries() {
+    let examples = [actions(), approvals(), settings(), sign_ins()];
+    assert_sentences("audit_details", examples.concat());
+}
+
+fn text(text: &str) -> Verbatim {
+    Verbatim::new(text)
+}
+
+fn refusal() -> Refusal {
+    ExecutionRefusal::AclOutdated { path: path("jobs") }.into()
+}
+
+fn actions() -> Vec<AuditDetail> {
+    vec![
+        ZnodesSaved {
+            count: 1,
+            first: Some(path("config")),
+        },
+        ZnodesSaved {
+            count: 12,
+            first: Some(path("config")),
+        },
+        HolderReleased,
+        HolderKeptLock,
+        ZnodesSkipped {
+            count: 2,
+            first: path("jobs"),
+            refusal: refusal(),
+        },
+        OutcomeLikely,
+        OutcomePending,
+        OutcomeUnknowable,
+        Refused { refusal: refusal() },
+        Denied {
+            refusal: refusal(),
+            suppressed: 0,
+        },
+        Denied {
+            refusal: refusal(),
+            suppressed: 40,
+        },
+        JobStopped {
+            job: text("5f0c"),
+            scope: path("jobs"),
+        },
+    ]
+}
+
+fn approvals() -> Vec<AuditDetail> {
+    vec![
+        ApprovalRequested {
+            action: ActionKind::Release,
+            digest: text("5f0c"),
+            reason: text("it hangs"),
+        },
+        ApprovalGiven {
+            digest: text("5f0c"),
+            requested_by: text("ann"),
+            reason: text(""),
+        },
+        ApprovalRejected {
+            digest: text("5f0c"),
+            requested_by: text("ann"),
+            reason: text("not now"),
+        },
+        ApprovedBy { user: text("bob") },
+    ]
+}
+
+fn settings() -> Vec<AuditDetail> {
+    let deletion = RecipeDeleted {
+        name: text("billing"),
+    };
+
+    vec![
+        Frozen {
+            reason: text("a migration"),
+        },
+        Unfrozen {
+            reason: text("it is over"),
+        },
+        Muted {
+            incident: 7,
+            finding: text("deadlock"),
+            until: Timestamp(1_800_000_000_000),
+        },
+        Unmuted {
+            incident: 7,
+            finding: text("deadlock"),
+        },
+        Exported {
+            znodes: 1,
+            with_acls: true,
+        },
+        Exported {
+            znodes: 5000,
+            with_acls: false,
+        },
+        RecipeSaved {
+            name: text("billing"),
+            toml: text("[[recipe]]"),
+        },
+        RecipeChanged {
+            name: text("billing"),
+            toml: text("[[recipe]]"),
+        },
+        deletion.clone(),
+        ConfigurationReloaded { hash: text("91ab") },
+        Failed {
+            error: text("cannot write `recipes.toml`"),
+        },
+        Interrupted { change: None },
+        Interrupted {
+            change: Some(Box::new(deletion.into())),
+        },
+        Archived {
+            seq: 120,
+            hash: text("77e2"),
+            file: text("audit-120.db"),
+        },
+        Unrecognized,
+    ]
+}
+
+fn sign_ins() -> Vec<AuditDetail> {
+    vec![
+        SignedIn {
+            mode: AuthMode::Oidc,
+        },
+        AuthenticatedAgain,
+        SignedOut,
+        SignedOutByProvider {
+            subject: text("oidc:ann"),
+            sessions: 2,
+        },
+        SessionsEnded { count: 1 },
+    ]
+}
