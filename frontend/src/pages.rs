@@ -27,21 +27,18 @@ pub(crate) mod tree;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
-use zooscope_protocol::{Lock, Member, Queue, Timestamp};
+use zooscope_protocol::{FindingCode, Lock, Member, Queue, Timestamp};
 
 use crate::components::{elapsed_with_level, level_of_codes, lower_bound_sign, sparkline};
 use crate::format::Level;
 use crate::pages::list::Row;
-
-const HELD_LONG: &str = "held_long";
-const WAITING_LONG: &str = "waiting_long";
 
 fn time_held(lock: Row<Lock>) -> AnyView {
     let since = |lock: &Lock| {
         lock.held_since
             .filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat))
     };
-    lock_duration(lock, since, HELD_LONG)
+    lock_duration(lock, since, FindingCode::HeldLong)
 }
 
 fn longest_wait(lock: Row<Lock>) -> AnyView {
@@ -50,7 +47,7 @@ fn longest_wait(lock: Row<Lock>) -> AnyView {
             .as_ref()
             .is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat))
     };
-    let duration = lock_duration(lock, |lock| lock.waiting_since, WAITING_LONG);
+    let duration = lock_duration(lock, |lock| lock.waiting_since, FindingCode::WaitingLong);
     view! { {lower_bound_sign(is_lower_bound)} {duration} }.into_any()
 }
 
@@ -58,7 +55,7 @@ fn longest_wait(lock: Row<Lock>) -> AnyView {
 fn lock_duration(
     lock: Row<Lock>,
     since: fn(&Lock) -> Option<Timestamp>,
-    code: &'static str,
+    code: FindingCode,
 ) -> AnyView {
     let level = move || {
         lock.read()
@@ -69,7 +66,12 @@ fn lock_duration(
 }
 
 fn oldest_item_age(queue: Row<Queue>) -> AnyView {
-    let level = |queue: &Queue| level_of_codes(&queue.findings, &["no_consumer", "stuck_head"]);
+    let level = |queue: &Queue| {
+        level_of_codes(
+            &queue.findings,
+            &[FindingCode::NoConsumer, FindingCode::StuckHead],
+        )
+    };
     let level = move || queue.read().as_ref().map_or(Level::Ok, level);
     elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
 }

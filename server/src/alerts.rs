@@ -17,7 +17,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener};
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{Finding, FindingScope, PathPattern, Role, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, FindingScope, PathPattern, Role, Severity, Timestamp,
+    ZnodePath,
+};
 
 use crate::auth::Authorizer;
 use crate::metrics::Metrics;
@@ -41,7 +44,7 @@ pub struct Receiver {
     pub host: String,
     pub format: Format,
     /// The codes of findings. Empty for all.
-    pub codes: BTreeSet<String>,
+    pub codes: BTreeSet<FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
     /// Alerts are redacted for this role.
@@ -88,19 +91,22 @@ enum SendError {
     Status(StatusCode),
 }
 
-/// The body of an alert in the format `json`.
+/// The content of an alert. It is the body in the format `json`.
 #[derive(Debug, Serialize)]
 struct Message<'a> {
     event: &'static str,
     cluster: &'a str,
     incident: u64,
-    code: &'a str,
+    /// The code of a finding, or `test`.
+    code: &'static str,
     severity: Severity,
     about: &'a FindingScope,
-    sentence: &'a str,
+    sentence: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fact: Option<&'a FindingFact>,
     since: Timestamp,
     until: Option<Timestamp>,
-    url: &'a str,
+    url: String,
 }
 
 impl Alerts {
@@ -151,17 +157,17 @@ impl Alerts {
             .filter(|(receiver, _)| receiver.needs(alert))
         {
             let visibility = policy.visibility(receiver.role, alert.cluster);
-            let Some(finding) = visibility.redact_finding(alert.finding.clone()) else {
+            let Some(finding) = alert.finding.clone().redacted(&visibility) else {
                 continue;
             };
 
-            let body = receiver.format.body(
-                &Alert {
-                    finding: &finding,
-                    ..*alert
-                },
-                &self.public_url,
-            );
+            let alert = Alert {
+                finding: &finding,
+                ..*alert
+            };
+            let body = receiver
+                .format
+                .body(&Message::new(&alert, &self.public_url));
 
             if queue.try_send(body).is_err() {
                 self.metrics.alerts_failed.inc();
@@ -192,21 +198,20 @@ impl IncidentListener for Alerts {
 }
 
 pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> Result<(), String> {
-    let scope = FindingScope::Directory(ZnodePath::root());
-    let sentence = "This is a test. Nothing is wrong.".to_owned();
-    let finding = Finding::new("test", Severity::Info, scope, sentence, Vec::new());
-    let since = clock::now();
-    let finding = &finding;
-    let alert = Alert {
+    let about = FindingScope::Directory(ZnodePath::root());
+    let body = receiver.format.body(&Message {
+        event: "opened",
         cluster,
         incident: 0,
-        finding,
-        since,
+        code: "test",
+        severity: Severity::Info,
+        about: &about,
+        sentence: "This is a test. Nothing is wrong.".to_owned(),
+        fact: None,
+        since: clock::now(),
         until: None,
-        at: None,
-        announced: None,
-    };
-    let body = receiver.format.body(&alert, public_url);
+        url: link(public_url, cluster, &about, None),
+    });
 
     receiver
         .post(&http_client::new()?, &body)
@@ -347,9 +352,9 @@ impl Receiver {
     }
 
     fn matches(&self, finding: &Finding, severity: Severity) -> bool {
-        let mut paths = finding.about.path().into_iter().chain(&finding.members);
+        let mut paths = finding.paths();
         severity >= self.min_severity
-            && (self.codes.is_empty() || self.codes.contains(&finding.code))
+            && (self.codes.is_empty() || self.codes.contains(&finding.code()))
             && self
                 .path
                 .as_ref()
@@ -397,59 +402,60 @@ impl SendError {
     }
 }
 
+impl<'a> Message<'a> {
+    fn new(alert: &Alert<'a>, public_url: &str) -> Self {
+        let finding = alert.finding;
+        Self {
+            event: if alert.until.is_some() {
+                "resolved"
+            } else {
+                "opened"
+            },
+            cluster: alert.cluster,
+            incident: alert.incident,
+            code: finding.code().into(),
+            severity: finding.severity,
+            about: &finding.about,
+            sentence: finding.statement.to_string(),
+            fact: finding.statement.fact(),
+            since: alert.since,
+            until: alert.until,
+            url: link(public_url, alert.cluster, &finding.about, alert.at),
+        }
+    }
+}
+
 impl Format {
-    fn body(self, alert: &Alert<'_>, public_url: &str) -> String {
-        let url = &link(alert, public_url);
-        let Alert {
-            cluster,
-            incident,
-            finding,
-            since,
-            until,
-            ..
-        } = *alert;
+    fn body(self, message: &Message<'_>) -> String {
         let body = match self {
             Self::Slack => {
-                serde_json::to_string(&serde_json::json!({ "text": slack_text(alert, url) }))
+                serde_json::to_string(&serde_json::json!({ "text": slack_text(message) }))
             }
-            Self::Json => serde_json::to_string(&Message {
-                event: if until.is_some() {
-                    "resolved"
-                } else {
-                    "opened"
-                },
-                cluster,
-                incident,
-                code: &finding.code,
-                severity: finding.severity,
-                about: &finding.about,
-                sentence: &finding.sentence,
-                since,
-                until,
-                url,
-            }),
+            Self::Json => serde_json::to_string(message),
         };
+
         // Both can always be serialised.
         body.unwrap_or_default()
     }
 }
 
-/// The page of the lock or queue.
-fn link(alert: &Alert<'_>, public_url: &str) -> String {
-    let (page, path) = match &alert.finding.about {
-        FindingScope::Lock(path) => ("lock", Some(path)),
-        FindingScope::Queue(path) => ("queue", Some(path)),
-        FindingScope::Directory(path) => ("tree", Some(path)),
-        FindingScope::Sessions(_) => ("waits", None),
+/// The page of the lock or queue, at a moment or in the present.
+fn link(public_url: &str, cluster: &str, about: &FindingScope, at: Option<Timestamp>) -> String {
+    let page = match about {
+        FindingScope::Lock(_) => "lock",
+        FindingScope::Queue(_) => "queue",
+        FindingScope::Directory(_) => "tree",
+        FindingScope::Sessions(_) => "waits",
     };
-    let path = path.map(|path| ("path", path.to_string()));
-    let at = alert.at.map(|at| ("at", at.to_string()));
-    let url = format!("{public_url}/c/{}/{page}", alert.cluster);
+    let url = format!("{public_url}/c/{cluster}/{page}");
+
+    let path = about.path().map(|path| ("path", path.to_string()));
+    let at = at.map(|at| ("at", at.to_string()));
     let parameters = path.into_iter().chain(at);
     reqwest::Url::parse_with_params(&url, parameters).map_or(url, String::from)
 }
 
-fn slack_text(alert: &Alert<'_>, url: &str) -> String {
+fn slack_text(message: &Message<'_>) -> String {
     // Otherwise the name of a client could mention a whole channel.
     let escape = |text: &str| {
         let text = escape_invisible(text);
@@ -458,34 +464,26 @@ fn slack_text(alert: &Alert<'_>, url: &str) -> String {
             .replace('>', "&gt;")
     };
 
-    let Finding {
-        code,
-        severity,
-        about,
-        sentence,
-        ..
-    } = alert.finding;
-    let state = match (alert.until, severity) {
+    let state = match (message.until, message.severity) {
         (Some(_), _) => ":large_green_circle: *Resolved",
         (None, Severity::Critical) => ":red_circle: *Critical",
         (None, Severity::Warn) => ":large_orange_circle: *Warning",
         (None, Severity::Info) => ":large_blue_circle: *Info",
     };
-
-    let title = escape(&format!(
-        "{}, {about} ({})",
-        code.replace('_', " "),
-        alert.cluster
-    ));
+    let name = message.code.replace('_', " ");
+    let title = escape(&format!("{name}, {} ({})", message.about, message.cluster));
 
     format!(
-        "{state}: {title}*\n{}\n<{url}|Open in Zooscope>",
-        escape(sentence)
+        "{state}: {title}*\n{}\n<{}|Open in Zooscope>",
+        escape(&message.sentence),
+        message.url
     )
 }
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::fact::Client;
+
     use super::*;
 
     fn receiver() -> Receiver {
@@ -502,14 +500,13 @@ mod tests {
     }
 
     fn finding(severity: Severity) -> Finding {
-        let scope = FindingScope::Lock(ZnodePath::parse("/locks/a&b").unwrap());
-        Finding::new(
-            "waiting_long",
-            severity,
-            scope,
-            "<!channel> waits".to_owned(),
-            Vec::new(),
-        )
+        let lock = ZnodePath::parse("/locks/a&b").unwrap();
+        let fact = FindingFact::WaitingLong {
+            waiter: Client::new(&lock.child("a").unwrap(), Some("<!channel>"), None),
+            since: Timestamp(0),
+            may_be_election: false,
+        };
+        Finding::new(fact, severity, FindingScope::Lock(lock), Vec::new())
     }
 
     fn alert(finding: &Finding, announced: Option<Severity>, is_open: bool) -> Alert<'_> {
@@ -555,10 +552,14 @@ mod tests {
         for (codes, path, expected) in [
             (vec![], pattern("/locks/**"), true),
             (vec![], pattern("/jobs/**"), false),
-            (vec!["deadlock", "waiting_long"], None, true),
-            (vec!["deadlock"], None, false),
+            (
+                vec![FindingCode::Deadlock, FindingCode::WaitingLong],
+                None,
+                true,
+            ),
+            (vec![FindingCode::Deadlock], None, false),
         ] {
-            let codes = codes.into_iter().map(str::to_owned).collect();
+            let codes = codes.into_iter().collect();
             let receiver = Receiver {
                 codes,
                 path,
@@ -576,7 +577,8 @@ mod tests {
     #[test]
     fn slack_message_is_escaped_and_links_to_the_moment() {
         let finding = finding(Severity::Critical);
-        let body = Format::Slack.body(&alert(&finding, None, false), "https://zk.example");
+        let message = Message::new(&alert(&finding, None, false), "https://zk.example");
+        let body = Format::Slack.body(&message);
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
         assert!(
             text.contains("waiting long, /locks/a&amp;b (prod)"),

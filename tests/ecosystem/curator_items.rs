@@ -9,7 +9,7 @@ use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::action::{Due, Put, QueueEnd, Requeue};
 use zooscope_protocol::api::AuditAction;
-use zooscope_protocol::{Action, Bytes, Outcome, Target};
+use zooscope_protocol::{Action, Bytes, FindingCode, Outcome, Target};
 
 #[tokio::test]
 async fn curator_honours_changed_priority_time_and_order() {
@@ -239,7 +239,7 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
     };
 
     let act = async {
-        wait_for_finding(console, "poison_loop", "/workers/mail").await;
+        wait_for_finding(console, FindingCode::PoisonLoop, "/workers/mail").await;
         let item = console.wait_for_items("/workers/mail", 1).await.remove(0);
         let action = dead_letter_action(&item);
 

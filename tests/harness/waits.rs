@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use zooscope_protocol::Finding;
 use zooscope_protocol::view::{Deadlock, FindingList, WaitGraph};
+use zooscope_protocol::{Finding, FindingCode};
 
 use crate::Console;
 use crate::{Fixture, Peer, TIMEOUT, eventually, zookeeper};
@@ -87,11 +87,11 @@ pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
     assert_eq!(get_deadlocks(fixture).await, Vec::new());
 }
 
-pub async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Finding {
+pub async fn wait_for_finding(console: &Console, code: FindingCode, queue: &str) -> Finding {
     eventually(&format!("{code} at {queue}"), TIMEOUT, async || {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
         let matches = |finding: &Finding| {
-            finding.code == code
+            finding.code() == code
                 && finding
                     .about
                     .path()

@@ -8,7 +8,7 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
 use harness::{ObjectState, TIMEOUT};
 use serde_json::json;
 use zookeeper_client::EventType;
-use zooscope_protocol::{Action, RefusalCode};
+use zooscope_protocol::{Action, FindingCode, RefusalCode};
 
 use crate::kazoo_recipes;
 
@@ -67,7 +67,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     assert!(
         findings
             .iter()
-            .any(|finding| finding.code == "watches_later"),
+            .any(|finding| finding.code() == FindingCode::WatchesLater),
         "{findings:?}"
     );
 

@@ -9,6 +9,7 @@ use harness::waits::{
 };
 use harness::{Fixture, ObjectState, Peer};
 use serde_json::json;
+use zooscope_protocol::FindingCode;
 use zooscope_protocol::view::{Deadlock, FindingList};
 
 async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
@@ -77,7 +78,7 @@ async fn deadlock_is_reported_with_its_cycle() {
         (&victim.session.to_string(), victim.lock.as_str()),
         (&bob, "/b"),
         "{}",
-        victim.sentence
+        victim.advice
     );
 
     let graph = get_waits(&fixture).await;
@@ -136,7 +137,7 @@ async fn first_findings_reply_includes_old_deadlock() {
     let deadlocks = findings
         .rows
         .iter()
-        .filter(|finding| finding.code == "deadlock")
+        .filter(|finding| finding.code() == FindingCode::Deadlock)
         .count();
     assert_eq!(deadlocks, 1, "{findings:?}");
 }

@@ -9,7 +9,7 @@ use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::api::AuditAction;
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{FindingScope, RefusalCode, Severity, ZnodePath};
+use zooscope_protocol::{FindingCode, FindingScope, RefusalCode, Severity, ZnodePath};
 
 const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
 
@@ -29,7 +29,7 @@ async fn lock_finding_follows_configured_threshold() {
         )
         .await;
 
-    let findings = async |console: &Console| -> Vec<(String, Severity)> {
+    let findings = async |console: &Console| -> Vec<(FindingCode, Severity)> {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
         let is_this_lock = |about: &FindingScope| {
             about
@@ -40,19 +40,17 @@ async fn lock_finding_follows_configured_threshold() {
         list.rows
             .into_iter()
             .filter(|finding| is_this_lock(&finding.about))
-            .map(|finding| (finding.code, finding.severity))
+            .map(|finding| (finding.code(), finding.severity))
             .collect()
     };
 
     eventually("both findings exist", TIMEOUT, async || {
         let findings = findings(&fixture.console).await;
         let expected = [
-            ("held_long", Severity::Warn),
-            ("waiting_long", Severity::Info),
+            (FindingCode::HeldLong, Severity::Warn),
+            (FindingCode::WaitingLong, Severity::Info),
         ];
-        let all = expected
-            .iter()
-            .all(|(code, severity)| findings.contains(&((*code).to_owned(), *severity)));
+        let all = expected.iter().all(|finding| findings.contains(finding));
         if all { Ok(()) } else { Err(findings) }
     })
     .await;
@@ -92,8 +90,12 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     };
 
     let act = async {
-        let long = wait_for_finding(console, "taken_long", "/workers/reports").await;
-        assert!(long.sentence.contains(&session), "{}", long.sentence);
+        let long = wait_for_finding(console, FindingCode::TakenLong, "/workers/reports").await;
+        assert!(
+            long.statement.to_string().contains(&session),
+            "{}",
+            long.statement
+        );
         dead_letter_returning_item(console, "/workers/mail", "poison").await;
     };
 
@@ -125,7 +127,7 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
 async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) {
     let item = console.wait_for_items(queue, 1).await.remove(0);
     assert_eq!(item.preview.0, data.as_bytes());
-    wait_for_finding(console, "poison_loop", queue).await;
+    wait_for_finding(console, FindingCode::PoisonLoop, queue).await;
 
     let item = console.wait_for_items(queue, 1).await.remove(0);
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -12,7 +12,7 @@ use reqwest::header::ACCEPT;
 use ring::hmac;
 use serde_json::{Value, json};
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
-use zooscope_protocol::{RefusalCode, Severity};
+use zooscope_protocol::{FindingCode, RefusalCode, Severity};
 
 use crate::auth::start_with_users;
 
@@ -56,8 +56,8 @@ async fn long_wait_is_alerted_once_and_resolved() {
     .await;
 
     assert_eq!(
-        (incident.code.as_str(), incident.severity),
-        ("waiting_long", Severity::Warn)
+        (incident.finding.code(), incident.finding.severity),
+        (FindingCode::WaitingLong, Severity::Warn)
     );
     assert!(
         incident
@@ -184,7 +184,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
 
     let visible = incidents(&vic).await;
     assert_eq!((visible.open, visible.items.len()), (1, 1));
-    assert_eq!(visible.items[0].about.to_string(), "/open/lock");
+    assert_eq!(visible.items[0].finding.about.to_string(), "/open/lock");
 
     let hidden = all
         .iter()

@@ -19,7 +19,7 @@ use zookeeper_client::{Acls, Client, EnsembleUpdate};
 use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::api::ClientSessionDetail;
 use zooscope_protocol::session::{SessionSource, SourceKind};
-use zooscope_protocol::{Action, ZnodePath};
+use zooscope_protocol::{Action, FindingCode, ZnodePath};
 
 const LOCK: &str = "/orders";
 /// The servers are asked every five seconds, and a finding needs two reports.
@@ -112,13 +112,17 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
                 .await
                 .map(|lock| lock.lock.findings)
                 .unwrap_or_default();
-            findings
-                .retain(|finding| !matches!(finding.code.as_str(), "waiting_long" | "held_long"));
+            findings.retain(|finding| {
+                !matches!(
+                    finding.code(),
+                    FindingCode::WaitingLong | FindingCode::HeldLong
+                )
+            });
 
             for finding in &findings {
                 assert_eq!(
-                    (finding.code.as_str(), &finding.members[..]),
-                    ("never_wakes", std::slice::from_ref(&broken))
+                    (finding.code(), &finding.members[..]),
+                    (FindingCode::NeverWakes, std::slice::from_ref(&broken))
                 );
             }
             findings.pop().ok_or(())

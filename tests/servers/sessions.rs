@@ -9,6 +9,7 @@ use harness::zookeeper::{
 };
 use harness::{Console, HTTP, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::{Value, json};
+use zooscope_protocol::FindingCode;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::{SessionSource, SourceKind};
 
@@ -180,7 +181,7 @@ async fn assert_client_matches_socket(
     );
     assert!(
         lock.detection_reason
-            .is_some_and(|detection_reason| detection_reason.len() > 20)
+            .is_some_and(|detection_reason| detection_reason.to_string().len() > 20)
     );
 }
 
@@ -459,7 +460,7 @@ async fn waiter_without_watch_is_reported() {
                 let findings = lock.map(|lock| lock.lock.findings).unwrap_or_default();
                 let found = findings
                     .iter()
-                    .find(|finding| finding.code == "never_wakes")
+                    .find(|finding| finding.code() == FindingCode::NeverWakes)
                     .cloned();
                 found.ok_or(findings)
             },

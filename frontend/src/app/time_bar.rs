@@ -200,14 +200,14 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
         incidents
             .iter()
             .filter(is_current)
-            .max_by_key(|incident| incident.severity)
+            .max_by_key(|incident| incident.finding.severity)
             .cloned()
     })?;
 
-    let scope = incident.about.path().map(ToString::to_string);
+    let scope = incident.finding.about.path().map(ToString::to_string);
     let note = view! {
         <a class="link" href=router.live_href(Page::Incidents)>
-            {level_mark(level_of(incident.severity))} " " {text::short_finding(&incident.code)} " " <span class="mono">{scope}</span>
+            {level_mark(level_of(incident.finding.severity))} " " {text::short_finding(incident.finding.code())} " " <span class="mono">{scope}</span>
         </a>
     };
     Some(note.into_any())

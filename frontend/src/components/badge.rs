@@ -26,8 +26,8 @@ pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {
 pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) -> AnyView {
     let level = level_of(finding.severity);
     view! {
-        <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code.clone()>
-            {level_mark(level)} <div class="grow">{prose(&finding.sentence)} {evidence_links(&finding.members)} {details}</div>
+        <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code().to_string()>
+            {level_mark(level)} <div class="grow">{prose(&finding.statement.to_string())} {evidence_links(&finding.members)} {details}</div>
         </li>
     }
     .into_any()

@@ -1,7 +1,7 @@
 //! Shows a severity as an icon, a word and a colour.
 
 use leptos::prelude::*;
-use zooscope_protocol::{Finding, Severity};
+use zooscope_protocol::{Finding, FindingCode, Severity};
 
 use crate::components::{Icon, icon};
 use crate::format::Level;
@@ -22,10 +22,10 @@ pub(crate) fn worst_level(findings: &[Finding]) -> Level {
         .unwrap_or(Level::Ok)
 }
 
-pub(crate) fn level_of_codes(findings: &[Finding], codes: &[&str]) -> Level {
+pub(crate) fn level_of_codes(findings: &[Finding], codes: &[FindingCode]) -> Level {
     let matching = findings
         .iter()
-        .filter(|finding| codes.contains(&finding.code.as_str()));
+        .filter(|finding| codes.contains(&finding.code()));
     matching
         .map(|finding| level_of(finding.severity))
         .max()

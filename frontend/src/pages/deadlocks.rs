@@ -35,7 +35,7 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
         .collect();
 
     let suggestion = deadlock.victim.as_ref().map(|victim| {
-        view! { <p><span class="strong">"Suggested:"</span> " " {victim.sentence.clone()}</p> }
+        view! { <p><span class="strong">"Suggested:"</span> " " {victim.advice.to_string()}</p> }
     });
     let release = deadlock
         .victim

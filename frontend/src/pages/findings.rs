@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::finding::FindingCount;
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Finding, FindingScope, View};
+use zooscope_protocol::{Finding, FindingCode, FindingScope, View};
 
 use crate::components::{
     Icon, ListState, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark,
@@ -16,7 +16,8 @@ use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, use_view};
 use crate::text;
 
-pub(crate) fn findings_route(router: Router, code: &str) -> Route {
+pub(crate) fn findings_route(router: Router, code: Option<FindingCode>) -> Route {
+    let code = code.map_or("", Into::into);
     router.link(Page::Findings).with("code", code)
 }
 
@@ -24,7 +25,7 @@ pub(crate) fn findings_route(router: Router, code: &str) -> Route {
 pub(crate) fn Findings() -> impl IntoView {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
-    let code = Memo::new(move |_| Some(router.query("code")).filter(|code| !code.is_empty()));
+    let code = Memo::new(move |_| router.query("code").parse::<FindingCode>().ok());
     let view = use_view(move || View::Findings {
         code: code.get(),
         limit: limit.get(),
@@ -105,15 +106,14 @@ fn sum(counts: &[FindingCount]) -> u32 {
     counts.iter().map(|count| count.count).sum()
 }
 
-fn kind_filter(counts: &[FindingCount], code: Memo<Option<String>>) -> impl IntoView + use<> {
+fn kind_filter(counts: &[FindingCount], code: Memo<Option<FindingCode>>) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
-    let chip = move |target: String, label: String, level| {
-        let own_code = (!target.is_empty()).then(|| target.clone());
+    let chip = move |target: Option<FindingCode>, label: String, level| {
         view! {
             <a
                 class=format!("problem-chip small {}", level_class(level))
-                href=move || findings_route(router, &target).href()
-                aria-current=move || (code.get() == own_code).then_some("true")
+                href=move || findings_route(router, target).href()
+                aria-current=move || (code.get() == target).then_some("true")
             >
                 {level_mark(level)} <span>{label}</span>
             </a>
@@ -124,15 +124,15 @@ fn kind_filter(counts: &[FindingCount], code: Memo<Option<String>>) -> impl Into
     let chips = counts
         .iter()
         .map(|count| {
-            let label = text::finding_count(&count.code, count.count);
-            chip(count.code.clone(), label, level_of(count.severity))
+            let label = text::finding_count(count.code, count.count);
+            chip(Some(count.code), label, level_of(count.severity))
         })
         .collect_view();
 
     (!counts.is_empty() || code.with(Option::is_some)).then(|| {
         view! {
             <nav class="problem-chips" aria-label="Types of findings">
-                {chip(String::new(), total, Level::Ok)} {chips}
+                {chip(None, total, Level::Ok)} {chips}
             </nav>
         }
     })
@@ -141,11 +141,11 @@ fn kind_filter(counts: &[FindingCount], code: Memo<Option<String>>) -> impl Into
 pub(crate) fn finding_row(finding: &Finding) -> impl IntoView + use<> {
     let level = level_of(finding.severity);
     view! {
-        <li class="finding-row" tabindex="-1" data-testid="finding-row" data-code=finding.code.clone()>
+        <li class="finding-row" tabindex="-1" data-testid="finding-row" data-code=finding.code().to_string()>
             {level_word(level)}
             <div class="grow">
                 <p class="about">{scope_link(&finding.about)}</p>
-                <p>{prose(&finding.sentence)}</p>
+                <p>{prose(&finding.statement.to_string())}</p>
                 {evidence_links(&finding.members)}
             </div>
         </li>

@@ -219,11 +219,11 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
     });
 
     view! {
-        <li class="finding-row incident-row" data-testid="incident" data-code=incident.code.clone() data-open=until.is_none().to_string()>
-            {level_word(level_of(incident.severity))}
+        <li class="finding-row incident-row" data-testid="incident" data-code=incident.finding.code().to_string() data-open=until.is_none().to_string()>
+            {level_word(level_of(incident.finding.severity))}
             <div class="grow">
-                <p class="about">{scope_link(&incident.about)} {muted}</p>
-                <p>{prose(&incident.sentence)}</p>
+                <p class="about">{scope_link(&incident.finding.about)} {muted}</p>
+                <p>{prose(&incident.finding.statement.to_string())}</p>
                 <p class="dots soft num"><time title=local_and_utc(since)>{time}</time> <span>{length}</span></p>
                 {sessions}
                 {actions}
@@ -239,6 +239,7 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
     let route = incident_route(incident, list.router);
     let permissions = expect_context::<Permissions>();
     let path = incident
+        .finding
         .about
         .path()
         .map_or_else(|| "/".to_owned(), ToString::to_string);
@@ -282,7 +283,7 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
 
 /// Links to the scope: live for an open incident, otherwise at its midpoint.
 fn incident_route(incident: &Incident, router: Router) -> Route {
-    let page = match &incident.about {
+    let page = match &incident.finding.about {
         FindingScope::Lock(path) => Page::Lock(path.to_string()),
         FindingScope::Queue(path) => Page::Queue(path.to_string()),
         FindingScope::Sessions(_) => Page::Waits,

@@ -4,7 +4,9 @@ mod timeline;
 
 use leptos::prelude::*;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath,
+};
 
 use crate::components::{
     CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
@@ -16,7 +18,7 @@ use crate::components::{
 use crate::format::member_name;
 use crate::pages::list::detail_head;
 use crate::pages::lock::timeline::lock_timeline;
-use crate::pages::{HELD_LONG, WAITING_LONG, events, remedies};
+use crate::pages::{events, remedies};
 use crate::router::{MOMENT, Page, Router, UrlOption, declaration_route};
 use crate::state::{ClusterState, ViewHandle, use_view};
 use crate::text;
@@ -93,9 +95,8 @@ fn current_state(
     });
 
     let protection = Memo::new(move |_| lock.read().as_ref()?.protection.clone());
-    let explanation = view.select(|detail: &LockDetail| {
-        Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
-    });
+    let explanation = view
+        .select(|detail: &LockDetail| detail.detection_reason.as_ref().map(ToString::to_string));
 
     let own_path = path.clone();
     let body = move || match state.get() {
@@ -357,7 +358,12 @@ fn member_row(
         .map(|member| member.path.to_string())
         .unwrap_or_default();
     let findings = findings_about(path.clone(), findings);
-    let level = move || level_of_codes(&findings.read(), &[HELD_LONG, WAITING_LONG]);
+    let level = move || {
+        level_of_codes(
+            &findings.read(),
+            &[FindingCode::HeldLong, FindingCode::WaitingLong],
+        )
+    };
 
     let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));
     let mode = move || {
@@ -456,8 +462,8 @@ fn finding_word(finding: &Finding) -> impl IntoView + use<> {
     let class = format!("member-problem {}", level_class(level));
 
     view! {
-        <span class=class title=finding.sentence.clone() data-testid="member-finding" data-code=finding.code.clone()>
-            {level_mark(level)} {text::short_finding(&finding.code)}
+        <span class=class title=finding.statement.to_string() data-testid="member-finding" data-code=finding.code().to_string()>
+            {level_mark(level)} {text::short_finding(finding.code())}
         </span>
     }
 }

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::Overview as Summary;
-use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
     Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
@@ -76,14 +76,14 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     // Info findings are only in the list below. Deadlocks have their own section.
     let headlines = summary.finding_counts.iter().filter(|count| {
         count.severity > Severity::Info
-            && (count.code != "deadlock" || summary.deadlocks.is_empty())
+            && (count.code != FindingCode::Deadlock || summary.deadlocks.is_empty())
     });
 
     for count in headlines {
-        let label = text::finding_count(&count.code, count.count);
+        let label = text::finding_count(count.code, count.count);
         add_problem(
             level_of(count.severity),
-            findings_route(router, &count.code),
+            findings_route(router, Some(count.code)),
             label,
         );
     }
@@ -181,7 +181,7 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
     let worst = |queue: &Queue| {
         let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
         worst
-            .map(|finding| text::short_finding(&finding.code))
+            .map(|finding| text::short_finding(finding.code()).to_owned())
             .unwrap_or_default()
     };
 
@@ -211,7 +211,7 @@ fn findings_without_deadlocks(summary: &Summary) -> Vec<Finding> {
     summary
         .findings
         .iter()
-        .filter(|finding| finding.code != "deadlock")
+        .filter(|finding| finding.code() != FindingCode::Deadlock)
         .cloned()
         .collect()
 }

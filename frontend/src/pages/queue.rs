@@ -66,9 +66,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     });
 
     let protection = Memo::new(move |_| queue.read().as_ref()?.protection.clone());
-    let explanation = view.select(|detail: &QueueDetail| {
-        Some(detail.detection_reason.clone()).filter(|text| !text.is_empty())
-    });
+    let explanation = view
+        .select(|detail: &QueueDetail| detail.detection_reason.as_ref().map(ToString::to_string));
 
     let facts = move || {
         let queue = queue.read();
@@ -384,7 +383,7 @@ fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
             .iter()
             .filter(is_affected)
             .max_by_key(|finding| finding.severity);
-        worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
+        worst.map(|finding| (level_of(finding.severity), finding.statement.to_string()))
     });
 
     dynamic(move || {

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::view::WaitEdge;
-use zooscope_protocol::{MemberState, SourceKind};
+use zooscope_protocol::{FindingCode, MemberState, SourceKind};
 
 use crate::format::format_number;
 use crate::text::{clients_wait, lock_kind, many, queue_kind};
@@ -116,94 +116,105 @@ pub fn node_label(name: &str, holds: usize, waits: usize) -> String {
     parts.join(", ")
 }
 
-pub fn finding_count(code: &str, count: u32) -> String {
+pub fn finding_count(code: FindingCode, count: u32) -> String {
     let count = u64::from(count);
     let (one, several) = match code {
-        "deadlock" => ("deadlock", "deadlocks"),
-        "foreign_child" => (
+        FindingCode::Deadlock => ("deadlock", "deadlocks"),
+        FindingCode::ForeignChild => (
             "directory with unexpected children",
             "directories with unexpected children",
         ),
-        "growing_name" => ("name that keeps growing", "names that keep growing"),
-        "held_long" => ("lock held too long", "locks held too long"),
-        "herd" => ("thundering herd", "thundering herds"),
-        "holder_disconnected" => ("disconnected holder", "disconnected holders"),
-        "holder_waits" => ("misdetected lock", "misdetected locks"),
-        "leaked_contender" => ("leaked contender", "leaked contenders"),
-        "left_over_directories" => (
+        FindingCode::GrowingName => ("name that keeps growing", "names that keep growing"),
+        FindingCode::HeldLong => ("lock held too long", "locks held too long"),
+        FindingCode::Herd => ("thundering herd", "thundering herds"),
+        FindingCode::HolderDisconnected => ("disconnected holder", "disconnected holders"),
+        FindingCode::HolderWaits => ("misdetected lock", "misdetected locks"),
+        FindingCode::LeakedContender => ("leaked contender", "leaked contenders"),
+        FindingCode::LeftOverDirectories => (
             "location with leftover directories",
             "locations with leftover directories",
         ),
-        "list_size" => (
+        FindingCode::ListSize => (
             "directory near the listing limit",
             "directories near the listing limit",
         ),
-        "never_wakes" => (
+        FindingCode::NeverWakes => (
             "waiter that will never wake",
             "waiters that will never wake",
         ),
-        "no_consumer" => ("queue without consumers", "queues without consumers"),
-        "persistent_contender" => ("persistent contender", "persistent contenders"),
-        "phantom_waiter" => ("phantom waiter", "phantom waiters"),
-        "poison_loop" => ("item that keeps coming back", "items that keep coming back"),
-        "possibly_abandoned" => ("possibly abandoned lease", "possibly abandoned leases"),
-        "predecessor_gone" => (
+        FindingCode::NoConsumer => ("queue without consumers", "queues without consumers"),
+        FindingCode::PersistentContender => ("persistent contender", "persistent contenders"),
+        FindingCode::PhantomWaiter => ("phantom waiter", "phantom waiters"),
+        FindingCode::PoisonLoop => ("item that keeps coming back", "items that keep coming back"),
+        FindingCode::PossiblyAbandoned => ("possibly abandoned lease", "possibly abandoned leases"),
+        FindingCode::PredecessorGone => (
             "waiter whose predecessor is gone",
             "waiters whose predecessor is gone",
         ),
-        "self_wait" => (
+        FindingCode::SelfWait => (
             "session that waits for itself",
             "sessions that wait for themselves",
         ),
-        "sequence_end" => (
+        FindingCode::SequenceEnd => (
             "sequence number near its limit",
             "sequence numbers near their limit",
         ),
-        "stuck_head" => ("queue with a stuck head", "queues with a stuck head"),
-        "taken_idle" => (
+        FindingCode::StuckHead => ("queue with a stuck head", "queues with a stuck head"),
+        FindingCode::TakenIdle => (
             "item taken by an idle session",
             "items taken by idle sessions",
         ),
-        "taken_long" => ("item taken for too long", "items taken for too long"),
-        "taken_orphan" => (
+        FindingCode::TakenLong => ("item taken for too long", "items taken for too long"),
+        FindingCode::TakenOrphan => (
             "item taken by a dead session",
             "items taken by dead sessions",
         ),
-        "waiting_long" => ("long wait", "long waits"),
-        "zxid_went_back" => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
-        "watches_later" => (
+        FindingCode::WaitingLong => ("long wait", "long waits"),
+        FindingCode::ZxidWentBack => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
+        FindingCode::WatchesLater => (
             "waiter that watches the wrong node",
             "waiters that watch the wrong node",
         ),
-        "wedged_semaphore" => ("wedged semaphore", "wedged semaphores"),
-        _ => return format!("{} × {}", format_number(count), code.replace('_', " ")),
+        FindingCode::WedgedSemaphore => ("wedged semaphore", "wedged semaphores"),
+        FindingCode::LeaseEnded => ("ended lease", "ended leases"),
+        FindingCode::LeaseRuns => ("running lease", "running leases"),
     };
     many(count, one, several)
 }
 
 /// The short label of a finding.
-pub fn short_finding(code: &str) -> String {
-    let label = match code {
-        "deadlock" => "in a deadlock",
-        "held_long" => "held too long",
-        "herd" => "thundering herd",
-        "holder_disconnected" => "client disconnected",
-        "holder_waits" => "waits for another client",
-        "leaked_contender" => "leaked",
-        "never_wakes" => "has no watch and will never wake",
-        "persistent_contender" => "persistent: remains when its client dies",
-        "phantom_waiter" => "phantom",
-        "poison_loop" => "item keeps returning",
-        "possibly_abandoned" => "possibly abandoned",
-        "predecessor_gone" => "its predecessor was deleted",
-        "self_wait" => "waits for its own session",
-        "taken_idle" => "idle consumer",
-        "taken_orphan" => "consumer has died",
-        "waiting_long" => "waiting too long",
-        "watches_later" => "watches the wrong znode",
-        _ => return code.replace('_', " "),
-    };
-    label.to_owned()
+pub fn short_finding(code: FindingCode) -> &'static str {
+    match code {
+        FindingCode::Deadlock => "in a deadlock",
+        FindingCode::HeldLong => "held too long",
+        FindingCode::Herd => "thundering herd",
+        FindingCode::HolderDisconnected => "client disconnected",
+        FindingCode::HolderWaits => "waits for another client",
+        FindingCode::LeakedContender => "leaked",
+        FindingCode::NeverWakes => "has no watch and will never wake",
+        FindingCode::PersistentContender => "persistent: remains when its client dies",
+        FindingCode::PhantomWaiter => "phantom",
+        FindingCode::PoisonLoop => "item keeps returning",
+        FindingCode::PossiblyAbandoned => "possibly abandoned",
+        FindingCode::PredecessorGone => "its predecessor was deleted",
+        FindingCode::SelfWait => "waits for its own session",
+        FindingCode::TakenIdle => "idle consumer",
+        FindingCode::TakenOrphan => "consumer has died",
+        FindingCode::WaitingLong => "waiting too long",
+        FindingCode::WatchesLater => "watches the wrong znode",
+        FindingCode::ForeignChild => "foreign child",
+        FindingCode::GrowingName => "growing name",
+        FindingCode::LeaseEnded => "lease ended",
+        FindingCode::LeaseRuns => "lease runs",
+        FindingCode::LeftOverDirectories => "left over directories",
+        FindingCode::ListSize => "list size",
+        FindingCode::NoConsumer => "no consumer",
+        FindingCode::SequenceEnd => "sequence end",
+        FindingCode::StuckHead => "stuck head",
+        FindingCode::TakenLong => "taken long",
+        FindingCode::WedgedSemaphore => "wedged semaphore",
+        FindingCode::ZxidWentBack => "zxid went back",
+    }
 }
 
 pub fn state_word(state: MemberState) -> &'static str {
@@ -290,13 +301,6 @@ pub fn protected_matches(count: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn unknown_finding_code_is_readable() {
-        assert_eq!(finding_count("no_consumer", 1), "1 queue without consumers");
-        assert_eq!(finding_count("brand_new_code", 2), "2 × brand new code");
-        assert_eq!(short_finding("brand_new_code"), "brand new code");
-    }
 
     #[test]
     fn trial_counts_its_paths() {

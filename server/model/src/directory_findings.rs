@@ -1,9 +1,11 @@
 //! Findings that depend only on one directory. They are updated when the directory changes. Findings that depend on the time or on the
 //! servers are in `findings`.
 
-use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::finding::{Creator, ForeignChildEffect};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
 
 use crate::members::{Directory, MemberKind};
+use crate::saturating_u32;
 use crate::tree::Znode;
 
 mod foreign;
@@ -20,24 +22,13 @@ const SEQUENCE_END: u32 = 2_147_483_647;
 /// The default `jute.maxbuffer` of Java clients since 3.6 (ZOOKEEPER-3593). Older ones accept 4 MiB.
 pub(crate) const MAX_REPLY_BYTES: usize = 1_048_575;
 
-/// Why a child of a declared directory is foreign.
-const NOT_DECLARED: &str =
-    "Its name does not match `members` of the declared recipe, or its number is invalid.";
-
 pub(crate) fn lock_finding(
     lock: &ZnodePath,
-    code: &str,
+    fact: FindingFact,
     severity: Severity,
-    sentence: String,
     members: Vec<ZnodePath>,
 ) -> Finding {
-    Finding::new(
-        code,
-        severity,
-        FindingScope::Lock(lock.clone()),
-        sentence,
-        members,
-    )
+    Finding::new(fact, severity, FindingScope::Lock(lock.clone()), members)
 }
 
 pub(crate) fn of_directory(path: &ZnodePath, znode: &Znode) -> Vec<Finding> {
@@ -67,34 +58,19 @@ pub(crate) fn list_bytes(znode: &Znode) -> usize {
 }
 
 fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
-    let next = znode.stat().children_created();
-    let (severity, problem) = match next {
-        SEQUENCE_END.. => (
-            Severity::Critical,
-            format!(
-                "The sequence numbers of this directory are used up. They stay at {SEQUENCE_END}, so"
-            ),
-        ),
-        SEQUENCE_WARNING.. => (
-            Severity::Warn,
-            format!(
-                "The next child here gets the number {next}. The last number is {SEQUENCE_END}; after that"
-            ),
-        ),
+    let next = znode.stat().children_created().min(SEQUENCE_END);
+    let severity = match next {
+        SEQUENCE_END.. => Severity::Critical,
+        SEQUENCE_WARNING.. => Severity::Warn,
         _ => return None,
     };
-    let sentence = format!(
-        "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
-    );
 
+    let fact = FindingFact::SequenceEnd {
+        next,
+        last: SEQUENCE_END,
+    };
     let scope = FindingScope::Directory(path.clone());
-    Some(Finding::new(
-        "sequence_end",
-        severity,
-        scope,
-        sentence,
-        vec![path.clone()],
-    ))
+    Some(Finding::new(fact, severity, scope, vec![path.clone()]))
 }
 
 /// The severity changes in steps of a tenth, so the finding does not change with every child.
@@ -105,30 +81,18 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     }
 
     let tenths = list_bytes(znode) * 10 / MAX_REPLY_BYTES;
-    let (severity, size) = match tenths {
+    let severity = match tenths {
         ..7 => return None,
-        7..10 => (
-            Severity::Warn,
-            format!("has reached {tenths}0 % of the 1 MB that a Java client accepts by default"),
-        ),
-        _ => (
-            Severity::Critical,
-            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails"
-                .to_owned(),
-        ),
+        7..10 => Severity::Warn,
+        _ => Severity::Critical,
     };
-    let sentence = format!(
-        "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client."
-    );
 
+    let fact = FindingFact::ListSize {
+        percent: saturating_u32(tenths.min(10) * 10),
+        full_within: None,
+    };
     let scope = FindingScope::Directory(path.clone());
-    Some(Finding::new(
-        "list_size",
-        severity,
-        scope,
-        sentence,
-        vec![path.clone()],
-    ))
+    Some(Finding::new(fact, severity, scope, vec![path.clone()]))
 }
 
 /// Reports a child that is not an item, with its effect on consumers.
@@ -139,51 +103,27 @@ pub(crate) fn foreign_item(
 ) -> Option<Finding> {
     let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
     let scope = FindingScope::Queue(queue.path.clone());
-    let members = name
-        .and_then(|name| items.child(name).ok())
-        .into_iter()
-        .collect();
-    if let Some(name) = name.filter(|name| has_two_numbers(name)) {
-        let sentence = format!(
-            "{name} ends with several sequence numbers: a consumer returned this item, and another number was appended to its name \
-             (CURATOR-56). Consumers ignore it now. Add its data as a new item, and delete this one."
-        );
+    let child = name.and_then(|name| items.child(name).ok());
 
-        return Some(Finding::new(
-            "growing_name",
-            Severity::Warn,
-            scope,
-            sentence,
-            members,
-        ));
+    if let Some(item) = child.as_ref().filter(|child| has_two_numbers(child.name())) {
+        let fact = FindingFact::GrowingName { item: item.into() };
+        let members = vec![item.clone()];
+        return Some(Finding::new(fact, Severity::Warn, scope, members));
     }
 
-    let (severity, consequence) = match kind {
-        MemberKind::KazooEntry => (
-            Severity::Warn,
-            "kazoo's consumers take it like an item. Delete the child.",
-        ),
-        kind if kind.is_declared() => (Severity::Info, NOT_DECLARED),
-        _ => (Severity::Info, "The consumers ignore it."),
+    let (severity, effect) = match kind {
+        MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
+        kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
+        _ => (Severity::Info, ForeignChildEffect::IgnoredByConsumers),
     };
-    let sentence = describe_foreign(count, name, "producer", consequence);
+    let fact = FindingFact::ForeignChild {
+        example: child.as_ref().map(Into::into),
+        is_only: count == 1,
+        expected_creator: Creator::Producer,
+        effect,
+    };
 
-    Some(Finding::new(
-        "foreign_child",
-        severity,
-        scope,
-        sentence,
-        members,
-    ))
-}
-
-/// Describes children of a lock or queue that its clients did not create: their number, and the name of one.
-fn describe_foreign(count: usize, name: Option<&str>, creator: &str, consequence: &str) -> String {
-    let children = if count == 1 { "one child" } else { "children" };
-    let example = name.unwrap_or("one of them");
-    format!(
-        "This directory has {children} that no {creator} created, for example {example}. {consequence}"
-    )
+    Some(Finding::new(fact, severity, scope, Vec::from_iter(child)))
 }
 
 /// Whether a name ends with two sequence numbers or more.
@@ -199,9 +139,9 @@ fn has_two_numbers(name: &str) -> bool {
 mod tests {
     use super::*;
     use crate::tree::{Record, Tree};
-    use zooscope_protocol::Stat;
+    use zooscope_protocol::{FindingCode, Stat};
 
-    fn findings(created: i32, children: usize, name_length: usize) -> Vec<(String, Severity)> {
+    fn findings(created: i32, children: usize, name_length: usize) -> Vec<(FindingCode, Severity)> {
         let path = ZnodePath::parse("/d").unwrap();
         let mut tree = Tree::default();
         let stat = Stat {
@@ -227,7 +167,7 @@ mod tests {
         let found = of_directory(&path, tree.get(&path).unwrap());
         found
             .into_iter()
-            .map(|finding| (finding.code, finding.severity))
+            .map(|finding| (finding.code(), finding.severity))
             .collect()
     }
 
@@ -237,12 +177,12 @@ mod tests {
         assert_eq!(found(1_999_999_999), []);
         assert_eq!(
             found(2_000_000_001),
-            [("sequence_end".to_owned(), Severity::Warn)]
+            [(FindingCode::SequenceEnd, Severity::Warn)]
         );
 
         assert_eq!(
             found(i32::MAX),
-            [("sequence_end".to_owned(), Severity::Critical)]
+            [(FindingCode::SequenceEnd, Severity::Critical)]
         );
     }
 
@@ -251,7 +191,7 @@ mod tests {
         // The client of ZooKeeper 3.8 lists 1,000 such names, and loses its connection with 1,100.
         let found = |children| findings(0, children, 996);
         assert_eq!(findings(0, 12_000, 50), []);
-        assert_eq!(found(1_000), [("list_size".to_owned(), Severity::Warn)]);
-        assert_eq!(found(1_100), [("list_size".to_owned(), Severity::Critical)]);
+        assert_eq!(found(1_000), [(FindingCode::ListSize, Severity::Warn)]);
+        assert_eq!(found(1_100), [(FindingCode::ListSize, Severity::Critical)]);
     }
 }

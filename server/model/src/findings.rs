@@ -1,14 +1,14 @@
-//! Problems, each as a sentence with its evidence.
+//! Problems, each as a fact with its evidence.
 //!
 //! Findings that depend only on one directory are stored in the catalogue. The checks here need the time or the servers' reports. They
-//! examine contended locks and queues, never every member of a healthy lock. The sentences contain start times, not durations, so that they
+//! examine contended locks and queues, never every member of a healthy lock. The facts contain start times, not durations, so that they
 //! do not change every second.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use zooscope_protocol::finding::FindingCount;
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
+
 use zooscope_protocol::{Finding, FindingScope, Rollback, Severity, Timestamp, ZnodePath};
 
 use crate::catalog::is_left_over;
@@ -64,12 +64,7 @@ impl Findings {
         let mut all: Vec<Finding> = locks.chain(queues).chain(samples).cloned().collect();
         let directories = state.catalog.directories.findings();
         all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
-        all.extend(
-            waits
-                .deadlocks()
-                .filter(|deadlock| deadlock.confirmed)
-                .map(deadlock),
-        );
+        all.extend(waits.deadlock_findings());
 
         for check in CHECKS {
             check(state, &mut all);
@@ -78,7 +73,7 @@ impl Findings {
         all.sort_by(|a, b| {
             let worst_first = b.severity.cmp(&a.severity);
             worst_first.then_with(|| {
-                (&a.code, &a.about, &a.sentence).cmp(&(&b.code, &b.about, &b.sentence))
+                (a.code(), &a.about, &a.members).cmp(&(b.code(), &b.about, &b.members))
             })
         });
 
@@ -99,14 +94,14 @@ impl Findings {
 
 /// The number of findings of each code, the worst code first.
 pub fn finding_counts(findings: &[Finding]) -> Vec<FindingCount> {
-    let mut counts: BTreeMap<&str, FindingCount> = BTreeMap::new();
-    for Finding { code, severity, .. } in findings {
-        let count = counts.entry(code).or_insert_with(|| FindingCount {
-            code: code.clone(),
-            severity: *severity,
+    let mut counts: BTreeMap<FindingCode, FindingCount> = BTreeMap::new();
+    for finding in findings {
+        let count = counts.entry(finding.code()).or_insert(FindingCount {
+            code: finding.code(),
+            severity: finding.severity,
             count: 0,
         });
-        count.severity = count.severity.max(*severity);
+        count.severity = count.severity.max(finding.severity);
         count.count += 1;
     }
 
@@ -124,57 +119,15 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
         finding.about = FindingScope::Queue(path.clone());
     }
 
-    if finding.code == "list_size"
-        && let Some(estimate) = queues::time_until_full(state, path)
-    {
-        finding.sentence.push_str(&estimate);
+    if let Some(&FindingFact::ListSize { percent, .. }) = finding.statement.fact() {
+        let full_within = queues::time_until_full(state, path);
+        finding.statement = FindingFact::ListSize {
+            percent,
+            full_within,
+        }
+        .into();
     }
     finding
-}
-
-fn deadlock(deadlock: &Deadlock) -> Finding {
-    const MAX_NAMED: usize = 8;
-
-    let members = &deadlock.members;
-    let named = members.iter().take(MAX_NAMED);
-    let mut chain: Vec<String> = named
-        .map(|member| {
-            format!(
-                "{} holds {} and waits for {}",
-                member.session, member.holds, member.waits_for
-            )
-        })
-        .collect();
-
-    if members.len() > MAX_NAMED {
-        chain.push(format!("and so on; {} sessions in total", members.len()));
-    }
-
-    let advice = deadlock.victim.as_ref().map_or(
-        "Releasing a single lock does not resolve this; end the process of one of the sessions.",
-        |victim| &victim.sentence,
-    );
-    let sentence = format!(
-        "{} sessions have been waiting for each other since {:#}, and none of them can continue: {}. {advice}",
-        members.len(),
-        deadlock.since,
-        chain.join("; ")
-    );
-
-    let sessions = members.iter().map(|member| member.session).collect();
-    // The visibility of the finding depends on these paths, and the sentence names every lock.
-    let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
-    let evidence = victim
-        .chain(members.iter().map(|member| member.holds.clone()))
-        .collect();
-
-    Finding::new(
-        "deadlock",
-        Severity::Critical,
-        FindingScope::Sessions(sessions),
-        sentence,
-        evidence,
-    )
 }
 
 /// A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone
@@ -184,20 +137,9 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
         return;
     };
 
-    let sentence = format!(
-        "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and is now {to}. It was probably restored from a \
-         backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
-         clients that were connected before."
-    );
+    let fact = FindingFact::ZxidWentBack { at, from, to };
     let scope = FindingScope::Directory(ZnodePath::root());
-
-    found.push(Finding::new(
-        "zxid_went_back",
-        Severity::Critical,
-        scope,
-        sentence,
-        Vec::new(),
-    ));
+    found.push(Finding::new(fact, Severity::Critical, scope, Vec::new()));
 }
 
 /// Directories of unused locks. There is one finding for each parent.
@@ -219,22 +161,17 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let sentence = format!(
-            "This directory contains {count} empty directories of unused locks, for example {name}, created at {}. Their library never \
-             deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
-             containers.",
-            first.stat().ctime,
-        );
+        let Ok(example) = path.child(name) else {
+            continue;
+        };
 
-        let members = path.child(name).into_iter().collect();
+        let fact = FindingFact::LeftOverDirectories {
+            count: *count,
+            example: (&example).into(),
+            created: first.stat().ctime,
+        };
         let scope = FindingScope::Directory(path.clone());
-        found.push(Finding::new(
-            "left_over_directories",
-            Severity::Info,
-            scope,
-            sentence,
-            members,
-        ));
+        found.push(Finding::new(fact, Severity::Info, scope, vec![example]));
     }
 }
 

@@ -206,7 +206,7 @@ impl Revision {
     /// Whether the wait analysis is computed and independent of the time.
     fn is_wait_analysis_final(&self) -> bool {
         let analysis = self.wait_analysis.get();
-        analysis.is_some_and(|analysis| analysis.deadlocks().all(|deadlock| deadlock.confirmed))
+        analysis.is_some_and(|analysis| analysis.are_deadlocks_confirmed())
     }
 
     pub(crate) fn wait_analysis(&self) -> &WaitAnalysis {
@@ -317,6 +317,11 @@ impl Revision {
             .and_then(|session| self.session_report.client_address(session));
         member.client = client.map(str::to_owned);
         Some(member)
+    }
+
+    /// Whether the data of a znode of the full revision is in this one, too.
+    pub(crate) fn shows_data(&self, path: &ZnodePath) -> bool {
+        self.full.is_none() || self.tree.get(path).is_some_and(Znode::readable)
     }
 
     /// The ephemeral znodes of a session with their creation times, the oldest first.

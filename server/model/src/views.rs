@@ -3,7 +3,9 @@
 use zooscope_protocol::view::{
     Deadlock, FindingList, Journal, LockDetail, LockList, QueueDetail, QueueList, WaitGraph,
 };
-use zooscope_protocol::{ClusterInfo, Content, Finding, RevisionId, SessionId, View, ZnodePath};
+use zooscope_protocol::{
+    ClusterInfo, Content, Finding, FindingCode, RevisionId, SessionId, View, ZnodePath,
+};
 
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -104,7 +106,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
         View::Session { session: id } => Content::Session(session(revision, *id)),
         View::Waits => Content::Waits(waits(revision)),
         View::Findings { code, limit } => {
-            Content::Findings(findings(revision, code.as_deref(), *limit as usize))
+            Content::Findings(findings(revision, *code, *limit as usize))
         }
         View::Children(range) => Content::Children(children(revision, range)),
         View::Node { path } => Content::Node(node(revision, path).map(Box::new)),
@@ -122,7 +124,7 @@ pub fn waits(revision: &Revision) -> WaitGraph {
 }
 
 pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
-    revision.wait_analysis().deadlocks().cloned().collect()
+    revision.wait_analysis().deadlocks(revision)
 }
 
 /// Excludes elections.
@@ -144,12 +146,12 @@ pub fn all_findings(revision: &Revision) -> &[Finding] {
 }
 
 /// The findings of one code or of all, the worst first.
-pub fn findings(revision: &Revision, code: Option<&str>, limit: usize) -> FindingList {
+pub fn findings(revision: &Revision, code: Option<FindingCode>, limit: usize) -> FindingList {
     let findings = all_findings(revision);
     let matching = || {
         findings
             .iter()
-            .filter(|finding| code.is_none_or(|code| finding.code == code))
+            .filter(|finding| code.is_none_or(|code| finding.code() == code))
     };
 
     FindingList {

@@ -10,8 +10,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
-use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
+use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -89,8 +90,25 @@ impl WaitAnalysis {
         )
     }
 
-    pub(crate) fn deadlocks(&self) -> impl Iterator<Item = &Deadlock> {
-        self.deadlocks.iter().map(|tracked| &tracked.deadlock)
+    pub(crate) fn are_deadlocks_confirmed(&self) -> bool {
+        self.deadlocks
+            .iter()
+            .all(|tracked| tracked.deadlock.confirmed)
+    }
+
+    /// All deadlocks, with the identities that a revision shows.
+    pub(crate) fn deadlocks(&self, revision: &Revision) -> Vec<Deadlock> {
+        let deadlocks = self.deadlocks.iter();
+        deadlocks
+            .map(|tracked| tracked.with_identities(&self.input, revision))
+            .collect()
+    }
+
+    pub(crate) fn deadlock_findings(&self) -> impl Iterator<Item = Finding> {
+        let deadlocks = self.deadlocks.iter();
+        deadlocks
+            .filter(|tracked| tracked.deadlock.confirmed)
+            .map(|tracked| tracked.finding(&self.input))
     }
 
     pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
@@ -101,7 +119,7 @@ impl WaitAnalysis {
     }
 
     /// The sessions that block the most, those in deadlocks first, and the edges between them.
-    pub(crate) fn graph(&self, state: &ClusterState) -> WaitGraph {
+    pub(crate) fn graph(&self, revision: &Revision) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
 
         let input = &self.input;
@@ -130,8 +148,8 @@ impl WaitAnalysis {
             let blocked = self.blocked_by_session[*index];
             WaitNode {
                 session: session.id,
-                identity: session.identity.clone(),
-                client: state
+                identity: session.visible_name(revision),
+                client: revision
                     .session_report
                     .client_address(session.id)
                     .map(str::to_owned),
@@ -168,7 +186,7 @@ impl WaitAnalysis {
             }
         }
 
-        let deadlocks = self.deadlocks().cloned().collect();
+        let deadlocks = self.deadlocks(revision);
         WaitGraph {
             sessions: sessions.collect(),
             edges,

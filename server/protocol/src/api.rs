@@ -9,7 +9,8 @@ pub use crate::audit::{
     AuditAction, AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPage,
     AuditPhase, AuditSnapshot,
 };
-use crate::recipe::BuiltInRecipe;
+use crate::fact::Statement;
+use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::Session;
 use crate::view::SessionDetail;
@@ -121,9 +122,9 @@ pub struct LockBody {
     pub held_ms: Option<u64>,
     /// How long the first waiter has waited, in milliseconds.
     pub longest_wait_ms: Option<u64>,
-    /// How it was recognised, as a sentence. Absent in lists.
+    /// How it was recognised. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detection_reason: Option<String>,
+    pub detection_reason: Option<Statement<DetectionReason>>,
     /// Remedies for the first 20 holders, sorted by path. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedies: Option<Vec<HolderRemedies>>,
@@ -140,9 +141,9 @@ pub struct QueueBody {
     pub queue: Queue,
     /// The age of the oldest item in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// How it was recognised, as a sentence. Absent in lists.
+    /// How it was recognised. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detection_reason: Option<String>,
+    pub detection_reason: Option<Statement<DetectionReason>>,
 }
 
 /// A session in `GET /clusters/C/sessions`.

@@ -8,6 +8,8 @@ use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::Statement;
+use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
 use crate::view::{ChildList, Journal};
@@ -28,7 +30,7 @@ pub enum Delta {
         holders: RowChanges<Member>,
         waiters: RowChanges<Member>,
         /// How it was recognised.
-        detection_reason: String,
+        detection_reason: Option<Statement<DetectionReason>>,
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
         cures: Vec<Remedy>,
@@ -40,7 +42,7 @@ pub enum Delta {
         queue: Box<Queue>,
         items: RowChanges<Item>,
         /// How it was recognised.
-        detection_reason: String,
+        detection_reason: Option<Statement<DetectionReason>>,
     },
     /// Changes in a list of sessions.
     Sessions {

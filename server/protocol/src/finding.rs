@@ -2,22 +2,45 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::redact::Reader;
+use crate::fact::Statement;
+use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+mod facts;
+
+pub use facts::{
+    ConsumerActivity, Creator, DeadlockAdvice, DeadlockAdviceCode, DeadlockWait, FindingCode,
+    FindingFact, ForeignChildEffect, ItemClaim, OwnedZnode, Period, RetryEvidence,
+};
+
+/// A problem that the console has detected. In JSON the fields of its statement are at the top level.
+///
+/// It does not implement [`Redact`], because it may be hidden as a whole. Redact a list, or call [`redacted`](Self::redacted).
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Finding {
-    /// A stable code in lower case with underscores, such as `foreign_child`.
-    pub code: String,
+    pub statement: Statement<FindingFact>,
     pub severity: Severity,
-    /// The problem and its evidence.
-    pub sentence: String,
     pub about: FindingScope,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
+}
+
+/// A problem that the console has detected.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "Finding")
+)]
+struct FlatFinding {
+    #[serde(flatten)]
+    statement: Statement<FindingFact>,
+    severity: Severity,
+    about: FindingScope,
+    /// The znodes that are the evidence, at most a few.
+    members: Vec<ZnodePath>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,47 +59,102 @@ pub enum FindingScope {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FindingCount {
-    pub code: String,
+    pub code: FindingCode,
     /// The highest severity among them.
     pub severity: Severity,
     pub count: u32,
 }
 
 impl Finding {
+    #[cfg(feature = "facts")]
     pub fn new(
-        code: &str,
+        fact: FindingFact,
         severity: Severity,
         about: FindingScope,
-        sentence: String,
         members: Vec<ZnodePath>,
     ) -> Self {
         Self {
-            code: code.to_owned(),
+            statement: fact.into(),
             severity,
-            sentence,
             about,
             members,
         }
     }
 
-    /// Removes the text of a finding about masked znodes, because it names clients by their data. `None` if a znode is hidden.
+    pub fn code(&self) -> FindingCode {
+        self.statement.code()
+    }
+
+    /// The path of its scope, if any, and its members.
+    pub fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.about.path().into_iter().chain(&self.members)
+    }
+
+    /// Whether none of its [paths](Self::paths) is hidden.
+    pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
+        self.paths().all(|path| reader.can_see(path))
+    }
+
+    /// The finding with placeholders for masked data. `None` if it is about a hidden znode.
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
-        const OMITTED: &str = "details omitted, because they contain data that you may not see";
+        self.statement.redact(reader);
+        self.is_visible_to(reader).then_some(self)
+    }
+}
 
-        if reader.is_unrestricted() {
-            return Some(self);
+impl Redact for Vec<Finding> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.retain(|finding| finding.is_visible_to(reader));
+        for finding in self {
+            finding.statement.redact(reader);
+        }
+    }
+}
+
+/// Postcard cannot flatten, so it gets a tuple.
+impl Serialize for Finding {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if !serializer.is_human_readable() {
+            let fields = (&self.statement, self.severity, &self.about, &self.members);
+            return fields.serialize(serializer);
         }
 
-        let mut paths = self.about.path().into_iter().chain(&self.members);
-        // A deadlock names its sessions by data of any lock.
-        let is_masked = matches!(self.about, FindingScope::Sessions(_))
-            || paths.clone().any(|path| !reader.can_see_data(path));
-        let is_visible = paths.all(|path| reader.can_see(path));
+        let flat = FlatFinding {
+            statement: self.statement.clone(),
+            severity: self.severity,
+            about: self.about.clone(),
+            members: self.members.clone(),
+        };
+        flat.serialize(serializer)
+    }
+}
 
-        if is_masked {
-            self.sentence = format!("{}: {OMITTED}", self.code);
-        }
-        is_visible.then_some(self)
+impl<'de> Deserialize<'de> for Finding {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (statement, severity, about, members) = if deserializer.is_human_readable() {
+            let flat = FlatFinding::deserialize(deserializer)?;
+            (flat.statement, flat.severity, flat.about, flat.members)
+        } else {
+            Deserialize::deserialize(deserializer)?
+        };
+
+        Ok(Self {
+            statement,
+            severity,
+            about,
+            members,
+        })
+    }
+}
+
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for Finding {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        FlatFinding::schema_name()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        FlatFinding::json_schema(generator)
     }
 }
 
@@ -116,4 +194,50 @@ pub enum Severity {
     Warn,
     /// A client waits for ever, or work is lost.
     Critical,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use strum::IntoEnumIterator as _;
+
+    use super::*;
+
+    fn finding() -> Finding {
+        let member = ZnodePath::parse("/l/a").unwrap();
+        let fact = FindingFact::PersistentContender {
+            znode: member.clone().into(),
+        };
+        let about = FindingScope::Lock(ZnodePath::parse("/l").unwrap());
+        Finding::new(fact, Severity::Warn, about, vec![member])
+    }
+
+    #[test]
+    fn json_has_the_statement_at_its_top_level() {
+        let json = serde_json::to_value(finding()).unwrap();
+        let expected = json!({
+            "code": "persistent_contender",
+            "sentence": finding().statement.to_string(),
+            "fact": { "persistent_contender": { "znode": "/l/a" } },
+            "severity": "warn",
+            "about": { "lock": "/l" },
+            "members": ["/l/a"],
+        });
+        assert_eq!(json, expected);
+
+        let decoded: Finding = serde_json::from_value(json).unwrap();
+        assert_eq!(decoded.statement.fact(), finding().statement.fact());
+    }
+
+    #[test]
+    fn finding_survives_postcard() {
+        let bytes = postcard::to_stdvec(&[finding(), finding()]).unwrap();
+        let decoded: [Finding; 2] = postcard::from_bytes(&bytes).unwrap();
+        assert_eq!(decoded, [finding(), finding()]);
+    }
+
+    #[test]
+    fn codes_are_in_alphabetical_order() {
+        assert!(FindingCode::iter().map(<&str>::from).is_sorted());
+    }
 }

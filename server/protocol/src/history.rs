@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, FindingScope, LockMode, SessionId, Severity, Timestamp, ZnodePath};
+use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
 /// In which direction the nearest change is searched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -190,13 +190,9 @@ pub struct ContentionRow {
 pub struct Incident {
     /// Its number in the cluster.
     pub id: u64,
-    /// The code of the finding.
-    pub code: String,
-    /// The highest severity that it reached.
-    pub severity: Severity,
-    pub about: FindingScope,
-    /// The problem and its evidence.
-    pub sentence: String,
+    /// The finding at its highest severity.
+    #[serde(flatten)]
+    pub finding: Finding,
     /// When the finding began.
     pub since: Timestamp,
     /// When it ended. `None` if it is open.

@@ -41,7 +41,7 @@ pub use cluster::{
 };
 pub use delta::Delta;
 pub use event::{Event, EventKind};
-pub use finding::{Finding, FindingCount, FindingScope, Severity};
+pub use finding::{Finding, FindingCode, FindingCount, FindingFact, FindingScope, Severity};
 pub use frame::{ClientFrame, ServerFrame, SubscriptionId};
 pub use ids::{RevisionId, SessionId, Timestamp, Zxid};
 pub use lock::{Confidence, Lock, LockKind, LockMode, Member, MemberState, RecipeNames};

@@ -2,7 +2,29 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::{Verbatim, fact};
 use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
+
+fact!(
+    #[code(DetectionReasonCode)]
+    /// Why a directory is considered a lock or queue.
+    pub enum DetectionReason {
+        /// It has the layout of a built-in recipe.
+        Layout {
+            libraries: Vec<Verbatim>,
+            /// The recipe's description of its znodes.
+            layout: Verbatim,
+        },
+        /// A declared recipe matches it.
+        Declared {
+            recipe: Verbatim,
+            /// The pattern for directories.
+            path: Verbatim,
+            /// The regular expression for the names of members.
+            members: Verbatim,
+        },
+    }
+);
 
 /// A declared layout: a `[[recipe]]` of the configuration, or the body of `POST /clusters/C/recipes/try`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -2,9 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::FindingCount;
+use crate::fact::Statement;
+use crate::finding::{DeadlockAdvice, FindingCode, FindingCount};
 use crate::lock::LockSort;
 use crate::queue::QueueSort;
+use crate::recipe::DetectionReason;
+use crate::redact::{Reader, Redact};
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
 use crate::znode::ChildSort;
@@ -63,7 +66,7 @@ pub enum View {
     /// The findings, the worst first.
     Findings {
         /// Only those with this code; `None` for all.
-        code: Option<String>,
+        code: Option<FindingCode>,
         /// The maximum number of findings, up to [`View::MAX_ROWS`].
         limit: u32,
     },
@@ -214,8 +217,24 @@ pub struct Victim {
     pub member: ZnodePath,
     /// The number of contenders that wait for all locks of its session.
     pub blocked_total: u32,
-    /// Why it was chosen, as a sentence.
-    pub sentence: String,
+    pub advice: Statement<DeadlockAdvice>,
+}
+
+/// Removes the deadlocks at hidden locks. The identities of members are left as they are: a restricted revision has only those from
+/// readable znodes.
+impl Redact for Vec<Deadlock> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        // Each lock of a cycle is held by one of its members.
+        let is_visible = |member: &DeadlockMember| reader.can_see(&member.holds);
+        self.retain(|deadlock| deadlock.members.iter().all(is_visible));
+
+        for Deadlock { victim, .. } in self {
+            victim.take_if(|victim| !reader.can_see(&victim.member));
+            if let Some(victim) = victim {
+                victim.advice.redact(reader);
+            }
+        }
+    }
 }
 
 /// One session of a deadlock.
@@ -256,8 +275,8 @@ pub struct LockDetail {
     pub holders: Vec<Member>,
     /// The first 1,000 waiters.
     pub waiters: Vec<Member>,
-    /// How it was recognised, as a sentence.
-    pub detection_reason: String,
+    /// How it was recognised. `None` if there is none at the path.
+    pub detection_reason: Option<Statement<DetectionReason>>,
     /// Remedies for the first 20 holders, sorted by path.
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
@@ -273,8 +292,8 @@ pub struct QueueDetail {
     pub start: u32,
     /// The items, in the order in which consumers take them.
     pub items: Vec<Item>,
-    /// How it was recognised, as a sentence.
-    pub detection_reason: String,
+    /// How it was recognised. `None` if there is none at the path.
+    pub detection_reason: Option<Statement<DetectionReason>>,
 }
 
 /// A range of the children of a znode.

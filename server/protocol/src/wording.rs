@@ -5,6 +5,7 @@
 
 mod audit;
 mod effect;
+mod finding;
 mod guard;
 mod refusal;
 #[cfg(all(test, feature = "facts"))]

@@ -205,7 +205,7 @@ prop_compose! {
         remedies in rows(holder_remedies(), |a, b| a.path.cmp(&b.path)),
         cures in vec(remedy(), 0..2),
     ) -> LockDetail {
-        LockDetail { lock, holders, waiters, detection_reason: String::new(), remedies, cures }
+        LockDetail { lock, holders, waiters, detection_reason: None, remedies, cures }
     }
 }
 
@@ -226,7 +226,7 @@ fn queue_detail() -> impl Strategy<Value = QueueDetail> {
             queue,
             start,
             items,
-            detection_reason: String::new(),
+            detection_reason: None,
         })
 }
 

@@ -10,18 +10,19 @@ use zooscope_model::{
     DeclarationError, DeclaredRecipe, Record, Revision, SearchQuery, TreeRules, Znode,
     view_content, views,
 };
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::{Declaration, RecipeTrial};
+use zooscope_protocol::recipe::{Declaration, DetectionReason, RecipeTrial};
 use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::remedy::{HolderRemedies, Remedy};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, Item, Lock, Member,
-    Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
+    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingCode, Item,
+    Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
 use super::permission::named_paths;
@@ -87,21 +88,6 @@ impl Visibility {
     /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.
     pub fn can_see_declaration(&self, declaration: &Declaration) -> bool {
         ZnodePath::parse(&declaration.path).is_ok_and(|path| self.can_see(&path))
-    }
-
-    /// Removes the text of a finding about masked znodes, because it names clients by their data. `None` if a znode is hidden.
-    pub fn redact_finding(&self, finding: Finding) -> Option<Finding> {
-        finding.redacted(self)
-    }
-
-    fn redact_findings(&self, findings: &mut Vec<Finding>) {
-        if !self.is_unrestricted() {
-            let all = std::mem::take(findings);
-            findings.extend(
-                all.into_iter()
-                    .filter_map(|finding| self.redact_finding(finding)),
-            );
-        }
     }
 
     fn rules(&self) -> RulesAt<'_> {
@@ -240,7 +226,7 @@ impl VisibleRevision {
     /// The content of a view. The journal is not part of a revision, so its view is empty here.
     pub fn view(&self, view: &View) -> Content {
         if let View::Findings { code, limit } = view {
-            return Content::Findings(self.findings(code.as_deref(), *limit as usize));
+            return Content::Findings(self.findings(*code, *limit as usize));
         }
 
         let mut content = view_content(&self.revision, view);
@@ -249,22 +235,22 @@ impl VisibleRevision {
             Content::Locks(list) => {
                 list.rows
                     .iter_mut()
-                    .for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
+                    .for_each(|lock| lock.findings.redact(&*self.visibility));
             }
             Content::Lock(detail) => {
                 if let Some(lock) = &mut detail.lock {
-                    self.visibility.redact_findings(&mut lock.findings);
+                    lock.findings.redact(&*self.visibility);
                     self.redact_remedies(&lock.path, &mut detail.remedies, &mut detail.cures);
                 }
             }
             Content::Queues(list) => {
                 list.rows
                     .iter_mut()
-                    .for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
+                    .for_each(|queue| queue.findings.redact(&*self.visibility));
             }
             Content::Queue(detail) => {
                 if let Some(queue) = &mut detail.queue {
-                    self.visibility.redact_findings(&mut queue.findings);
+                    queue.findings.redact(&*self.visibility);
                 }
                 detail
                     .items
@@ -292,7 +278,7 @@ impl VisibleRevision {
     /// The lock at a path with at most `members` holders and as many waiters.
     pub fn lock(&self, path: &ZnodePath, members: usize) -> Option<Lock> {
         let mut lock = views::lock(&self.revision, path, members)?;
-        self.visibility.redact_findings(&mut lock.findings);
+        lock.findings.redact(&*self.visibility);
         Some(lock)
     }
 
@@ -301,7 +287,7 @@ impl VisibleRevision {
     }
 
     /// How the lock at a path was recognised.
-    pub fn lock_detection_reason(&self, path: &ZnodePath) -> String {
+    pub fn lock_detection_reason(&self, path: &ZnodePath) -> Option<Statement<DetectionReason>> {
         views::lock_detection_reason(&self.revision, path)
     }
 
@@ -313,7 +299,7 @@ impl VisibleRevision {
 
     pub fn deadlocks(&self) -> Vec<Deadlock> {
         let mut deadlocks = views::deadlocks(&self.revision);
-        self.redact_deadlocks(&mut deadlocks);
+        deadlocks.redact(&*self.visibility);
         deadlocks
     }
 
@@ -323,12 +309,12 @@ impl VisibleRevision {
 
     pub fn queue(&self, path: &ZnodePath) -> Option<Queue> {
         let mut queue = views::queue(&self.revision, path)?;
-        self.visibility.redact_findings(&mut queue.findings);
+        queue.findings.redact(&*self.visibility);
         Some(queue)
     }
 
     /// How the queue at a path was recognised.
-    pub fn queue_detection_reason(&self, path: &ZnodePath) -> String {
+    pub fn queue_detection_reason(&self, path: &ZnodePath) -> Option<Statement<DetectionReason>> {
         views::queue_detection_reason(&self.revision, path)
     }
 
@@ -394,11 +380,11 @@ impl VisibleRevision {
     }
 
     /// The findings with this code or all, the worst first.
-    pub fn findings(&self, code: Option<&str>, limit: usize) -> FindingList {
+    pub fn findings(&self, code: Option<FindingCode>, limit: usize) -> FindingList {
         let all = self.all_findings();
         let matching = || {
             all.iter()
-                .filter(|finding| code.is_none_or(|code| finding.code == code))
+                .filter(|finding| code.is_none_or(|code| finding.code() == code))
         };
 
         let total = u32::try_from(matching().count()).unwrap_or(u32::MAX);
@@ -416,7 +402,7 @@ impl VisibleRevision {
         }
         self.findings.get_or_init(|| {
             let mut all = views::all_findings(&self.revision).to_vec();
-            self.visibility.redact_findings(&mut all);
+            all.redact(&*self.visibility);
             all
         })
     }
@@ -496,12 +482,12 @@ impl VisibleRevision {
         overview
             .top_locks
             .iter_mut()
-            .for_each(|lock| self.visibility.redact_findings(&mut lock.findings));
+            .for_each(|lock| lock.findings.redact(&*self.visibility));
         overview
             .top_queues
             .iter_mut()
-            .for_each(|queue| self.visibility.redact_findings(&mut queue.findings));
-        self.redact_deadlocks(&mut overview.deadlocks);
+            .for_each(|queue| queue.findings.redact(&*self.visibility));
+        overview.deadlocks.redact(&*self.visibility);
     }
 
     /// Removes the remedies for hidden holders, and texts that name clients by masked data.
@@ -549,45 +535,16 @@ impl VisibleRevision {
         };
 
         graph.edges.retain(|edge| visibility.can_see(&edge.lock));
-        self.redact_deadlocks(&mut graph.deadlocks);
+        graph.deadlocks.redact(&*self.visibility);
 
         for node in &mut graph.sessions {
             node.holds.retain(|path| visibility.can_see(path));
             node.waits.retain(|path| visibility.can_see(path));
-            node.identity = None;
         }
 
         graph
             .sessions
             .retain(|node| !node.holds.is_empty() || !node.waits.is_empty());
-    }
-
-    /// Removes deadlocks at hidden locks, and the names that clients write into their znodes.
-    fn redact_deadlocks(&self, deadlocks: &mut Vec<Deadlock>) {
-        let Some(visibility) = self.restriction() else {
-            return;
-        };
-
-        let visible = |path: &ZnodePath| visibility.can_see(path);
-        deadlocks.retain(|deadlock| {
-            deadlock
-                .members
-                .iter()
-                .all(|member| visible(&member.holds) && visible(&member.waits_for))
-        });
-
-        for deadlock in deadlocks {
-            deadlock
-                .members
-                .iter_mut()
-                .for_each(|member| member.identity = None);
-
-            let victim = deadlock.victim.take();
-            deadlock.victim = victim.filter(|victim| visibility.can_see_data(&victim.member));
-            if let Some(victim) = &mut deadlock.victim {
-                victim.sentence = format!("Release {}.", victim.lock);
-            }
-        }
     }
 }
 

@@ -378,9 +378,9 @@ fn findings(list: FindingList, is_live: bool) -> String {
     let rows = list.rows.into_iter().map(|row| {
         [
             cell(row.severity),
-            cell(row.code),
+            cell(row.code()),
             cell(row.about.path()),
-            cell(row.sentence),
+            cell(row.statement.to_string()),
         ]
     });
     table(["SEVERITY", "CODE", "PATH", "PROBLEM"], rows) + &left_out

@@ -48,21 +48,22 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         return invalid("alert.url", "must be an http:// or https:// address");
     };
 
-    let is_code = |code: &&String| {
-        !code.is_empty() && code.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+    let parse_code = |code: &String| {
+        code.parse().map_err(|_| {
+            let problem = format!("`{code}` is not the code of a finding, such as waiting_long");
+            Error::value("alert.codes", problem)
+        })
     };
-    if let Some(code) = table.codes.iter().find(|code| !is_code(code)) {
-        return invalid(
-            "alert.codes",
-            format!("`{code}` is not the code of a finding, such as waiting_long"),
-        );
-    }
 
     Ok(Receiver {
         url,
         host,
         format: table.format,
-        codes: table.codes,
+        codes: table
+            .codes
+            .iter()
+            .map(parse_code)
+            .collect::<Result<_, _>>()?,
         min_severity: table.min_severity.unwrap_or(Severity::Warn),
         path: table
             .path

@@ -14,7 +14,7 @@ use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
-use zooscope_protocol::{Event, EventKind, Finding, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{Event, EventKind, RefusalCode, Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
@@ -61,7 +61,7 @@ pub(super) async fn list(
             && query.before.is_none_or(|before| record.id < before)
             && within
                 .as_ref()
-                .is_none_or(|within| paths(record).any(|path| path.is_within(within)))
+                .is_none_or(|within| record.finding.paths().any(|path| path.is_within(within)))
     });
 
     let has_more = records.len() > limit;
@@ -128,7 +128,7 @@ pub(super) async fn mute(
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
     let detail = {
         let incident = *number;
-        let finding = Verbatim::new(finding.code.to_string());
+        let finding = Verbatim::new(finding.code().to_string());
         match until {
             Some(until) => AuditDetail::Muted {
                 incident,
@@ -167,16 +167,6 @@ async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, Proble
         .await
         .pop()
         .ok_or_else(unknown_incident)
-}
-
-/// The znodes that an incident is about.
-fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
-    record
-        .finding
-        .about
-        .path()
-        .into_iter()
-        .chain(&record.finding.members)
 }
 
 /// Adds the actions at the znodes of each incident while it was open.
@@ -274,38 +264,19 @@ fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
             && action
                 .path
                 .as_ref()
-                .is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
+                .is_none_or(|path| record.finding.paths().any(|own| path.is_within(own)))
     };
 
     let actions = actions.iter().filter(is_related).cloned().collect();
-    let IncidentRecord {
-        id,
-        finding,
-        since,
-        until,
-        sessions,
-        muted_until,
-        ..
-    } = record;
-    let Finding {
-        code,
-        severity,
-        about,
-        sentence,
-        ..
-    } = finding;
 
     Incident {
-        id,
-        code,
-        severity,
-        about,
-        sentence,
-        since,
-        until,
-        sessions,
+        id: record.id,
+        finding: record.finding,
+        since: record.since,
+        until: record.until,
+        sessions: record.sessions,
         actions,
-        muted_until,
+        muted_until: record.muted_until,
     }
 }
 
@@ -313,20 +284,19 @@ fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
 fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     let Incident {
         id,
-        code,
-        severity,
-        about,
+        finding,
         since,
         until,
         ..
     } = incident;
     let duration = Duration::from_secs(since.millis_until(until.unwrap_or(now)) / 1_000);
     let end = until.map_or_else(|| "still open".to_owned(), |until| format!("{until:#}"));
-    let title = escape_markdown(&format!("{}, {about}", code.replace('_', " ")));
+    let name = finding.code().to_string().replace('_', " ");
+    let title = escape_markdown(&format!("{name}, {}", finding.about));
     let mut text = format!(
         "# Incident {id}: {title}\n\n{}\n\n- Cluster: {cluster}\n- Severity: {}\n- Start: {since:#}\n- End: {end}\n- Duration: {}\n",
-        escape_markdown(&incident.sentence),
-        json_name(severity),
+        escape_markdown(&finding.statement.to_string()),
+        json_name(&finding.severity),
         humantime::format_duration(duration),
     );
 
@@ -377,7 +347,8 @@ fn escape_markdown(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{FindingScope, SessionId, Severity};
+    use zooscope_protocol::fact::Client;
+    use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity};
 
     use super::*;
 
@@ -399,13 +370,16 @@ mod tests {
 
     #[test]
     fn report_lists_actions_at_the_lock() {
-        let lock = FindingScope::Lock(ZnodePath::parse("/locks/pay").unwrap());
-        let sentence = "<b>x</b> has been waiting.".to_owned();
+        let lock = ZnodePath::parse("/locks/pay").unwrap();
+        let fact = FindingFact::WaitingLong {
+            waiter: Client::new(&lock, Some("<b>x</b>"), None),
+            since: Timestamp(0),
+            may_be_election: false,
+        };
         let finding = Finding::new(
-            "waiting_long",
+            fact,
             Severity::Critical,
-            lock,
-            sentence,
+            FindingScope::Lock(lock),
             Vec::new(),
         );
         let record = IncidentRecord {
@@ -429,7 +403,8 @@ mod tests {
 
         assert_eq!(
             markdown("prod", &incident, Timestamp(0)),
-            "# Incident 7: waiting long, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting.\n\n- Cluster: prod\n\
+            "# Incident 7: waiting long, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting for this lock since \
+             1970-01-01 00:00:00 UTC.\n\n- Cluster: prod\n\
              - Severity: critical\n- Start: 1970-01-01 00:01:00 UTC\n- End: 1970-01-01 00:03:05 UTC\n- Duration: 2m 5s\n\
              - Affected sessions: `0x0000000000000001`\n\n## Actions\n\n\
              - 1970-01-01 00:01:20 UTC: evict by ann: done; it \\*hung\\*\n\

@@ -124,7 +124,7 @@ pub(super) async fn get(
     let (remedies, cures) = revision.remedies(&path);
 
     Ok(Json(LockBody {
-        detection_reason: Some(revision.lock_detection_reason(&path)),
+        detection_reason: revision.lock_detection_reason(&path),
         remedies: Some(remedies),
         cures: Some(cures),
         ..LockBody::at(lock, at.unwrap_or_else(clock::now))

@@ -334,13 +334,13 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     let mut findings = BTreeMap::new();
     for finding in revision.all_findings() {
         *findings
-            .entry((&finding.code, finding.severity))
+            .entry((finding.code(), finding.severity))
             .or_insert(0_u32) += 1;
     }
 
     for ((code, severity), count) in findings {
         let severity = json_name(&severity);
-        let labels = [("code", code.as_str()), ("severity", severity.as_str())];
+        let labels = [("code", code.into()), ("severity", severity.as_str())];
         add(
             "findings",
             "Problems of locks, queues and sessions",

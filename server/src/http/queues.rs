@@ -40,7 +40,7 @@ pub(super) async fn get(
     let queue = revision
         .queue(&path)
         .ok_or_else(|| no_queue(&cluster, &path))?;
-    let detection_reason = Some(revision.queue_detection_reason(&path));
+    let detection_reason = revision.queue_detection_reason(&path);
 
     Ok(Json(QueueBody {
         detection_reason,

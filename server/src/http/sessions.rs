@@ -6,7 +6,7 @@ use serde::Deserialize;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{FindingList, SessionDetail, WaitGraph};
-use zooscope_protocol::{Content, RefusalCode, SessionId, Timestamp, View};
+use zooscope_protocol::{Content, FindingCode, RefusalCode, SessionId, Timestamp, View};
 
 use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
@@ -116,7 +116,7 @@ pub(super) async fn waits(
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FindingsQuery {
-    code: Option<String>,
+    code: Option<FindingCode>,
     limit: Option<u32>,
     at: Option<Timestamp>,
 }
@@ -127,10 +127,5 @@ pub(super) async fn findings(
     Query(FindingsQuery { code, limit, at }): Query<FindingsQuery>,
 ) -> Result<Json<FindingList>, Problem> {
     let limit = parse_limit(limit, 500)?;
-    Ok(Json(
-        cluster
-            .revision_at(at)
-            .await?
-            .findings(code.as_deref(), limit),
-    ))
+    Ok(Json(cluster.revision_at(at).await?.findings(code, limit)))
 }

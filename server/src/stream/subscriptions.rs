@@ -382,7 +382,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
         | View::Sessions { limit, query } => (*limit, query.as_str()),
-        View::Findings { limit, code } => (*limit, code.as_deref().unwrap_or_default()),
+        View::Findings { limit, .. } => (*limit, ""),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
         View::Status
         | View::Overview

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{Item, Permission, Queue, QueueKind, Target, ZnodePath};
+use zooscope_protocol::{FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath};
 
 use crate::state::{ClusterState, ViewHandle, expected_item};
 
@@ -51,7 +51,7 @@ impl QueueContext {
             self.queue.with(|queue| {
                 let findings = queue.iter().flat_map(|queue| &queue.findings);
                 let mut members = findings
-                    .filter(|finding| finding.code == "poison_loop")
+                    .filter(|finding| finding.code() == FindingCode::PoisonLoop)
                     .flat_map(|finding| &finding.members);
                 members.any(|member| name.is_none_or(|name| member.name() == name))
             })

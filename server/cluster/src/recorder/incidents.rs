@@ -7,7 +7,9 @@ use std::time::Duration;
 use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::redact::{Masks, Reader};
-use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingScope, SessionId, Severity, Timestamp, ZnodePath,
+};
 use zooscope_system::clock::ClockReading;
 
 use super::summary::KEEP_MS;
@@ -15,12 +17,12 @@ use super::summary::KEEP_MS;
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
 /// The findings that need two reports of the servers' watches, and how long these take.
-const WATCH_CODES: [&str; 5] = [
-    "never_wakes",
-    "predecessor_gone",
-    "watches_later",
-    "holder_waits",
-    "herd",
+const WATCH_CODES: [FindingCode; 5] = [
+    FindingCode::NeverWakes,
+    FindingCode::PredecessorGone,
+    FindingCode::WatchesLater,
+    FindingCode::HolderWaits,
+    FindingCode::Herd,
 ];
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
 const MAX_OPEN: usize = 1_000;
@@ -41,10 +43,10 @@ pub struct IncidentRecord {
     pub announced: Option<Severity>,
 }
 
-type FindingKey = (String, FindingScope);
+type FindingKey = (FindingCode, FindingScope);
 
 fn key(finding: &Finding) -> FindingKey {
-    (finding.code.clone(), finding.about.clone())
+    (finding.code(), finding.about.clone())
 }
 
 #[derive(Debug, Default)]
@@ -119,7 +121,7 @@ impl Incidents {
                 time: now.time,
             };
 
-            open.gone_since = if WATCH_CODES.contains(&code.as_str()) {
+            open.gone_since = if WATCH_CODES.contains(code) {
                 Some(reported)
             } else {
                 // After a restart, findings about queues still need their time.
@@ -203,7 +205,7 @@ impl Incidents {
 
         // A mute also covers the next incidents about the same problem.
         let is_same = |record: &&Arc<IncidentRecord>| {
-            (&record.finding.code, &record.finding.about) == (&finding.code, &finding.about)
+            (record.finding.code(), &record.finding.about) == (finding.code(), &finding.about)
         };
         let muted = self
             .records
@@ -382,6 +384,8 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 mod tests {
     use std::time::Instant;
 
+    use zooscope_protocol::fact::Statement;
+
     use super::super::summary::SummaryDatabase;
     use super::*;
 
@@ -435,13 +439,18 @@ mod tests {
         }
     }
 
-    fn finding(code: &str, severity: Severity, about: FindingScope) -> Finding {
-        Finding::new(code, severity, about, format!("{severity:?}"), Vec::new())
+    fn finding(code: FindingCode, severity: Severity, about: FindingScope) -> Finding {
+        Finding {
+            statement: Statement::without_fact(code, format!("{severity:?}")),
+            severity,
+            about,
+            members: Vec::new(),
+        }
     }
 
     fn lock(severity: Severity) -> Finding {
         finding(
-            "waiting_long",
+            FindingCode::WaitingLong,
             severity,
             FindingScope::Lock(ZnodePath::parse("/l").unwrap()),
         )
@@ -475,7 +484,10 @@ mod tests {
             (1, Timestamp(71_000), Some(Timestamp(216_000)))
         );
         assert_eq!(
-            (record.finding.sentence.as_str(), record.sessions.len()),
+            (
+                record.finding.statement.to_string().as_str(),
+                record.sessions.len()
+            ),
             ("Critical", MAX_SESSIONS)
         );
         assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["246+Warn"]);
@@ -498,10 +510,11 @@ mod tests {
         outage(&mut run);
         assert_eq!(run.run(11, &[]), ["225-Warn"]);
 
-        let never_wakes = [Finding {
-            code: "never_wakes".to_owned(),
-            ..lock(Severity::Critical)
-        }];
+        let never_wakes = [finding(
+            FindingCode::NeverWakes,
+            Severity::Critical,
+            lock(Severity::Critical).about,
+        )];
         assert_eq!(run.run(11, &never_wakes).len(), 1);
 
         outage(&mut run);
@@ -539,7 +552,7 @@ mod tests {
         let queue = FindingScope::Queue(ZnodePath::parse("/q").unwrap());
         let findings = [
             lock(Severity::Warn),
-            finding("no_consumer", Severity::Warn, queue),
+            finding(FindingCode::NoConsumer, Severity::Warn, queue),
         ];
 
         let mut run = Simulation::new();

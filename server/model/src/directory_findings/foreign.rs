@@ -1,8 +1,10 @@
 //! Children of a lock's directory that are not its contenders, and how each library treats them.
 
-use zooscope_protocol::{Finding, Severity};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::{Creator, ForeignChildEffect};
+use zooscope_protocol::{Finding, FindingFact, Severity};
 
-use super::{NOT_DECLARED, describe_foreign, lock_finding};
+use super::lock_finding;
 use crate::holders::HolderRule;
 use crate::members::{Directory, MemberKind, Members, Position};
 
@@ -10,33 +12,26 @@ use crate::members::{Directory, MemberKind, Members, Position};
 pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Option<Finding> {
     let kinds = rule.member_kinds(directory);
     let (count, name) = directory.foreign_children(&kinds)?;
-    let (severity, name, sentence) = if let Some((first, library)) = false_holder(directory, &kinds)
-    {
-        let sentence = format!(
-            "{first} is not a contender, but {library} takes it for the holder, because it sorts first. No client can acquire this lock \
-             until you delete that znode."
-        );
-        (Severity::Critical, Some(first), sentence)
-    } else {
-        let (severity, consequence) = consequence(*kinds.first()?);
-        (
-            severity,
-            name,
-            describe_foreign(count, name, "contender", consequence),
-        )
-    };
-    let members = name
-        .and_then(|name| directory.path.child(name).ok())
-        .into_iter()
-        .collect();
 
-    Some(lock_finding(
-        directory.path,
-        "foreign_child",
-        severity,
-        sentence,
-        members,
-    ))
+    let (name, (severity, effect)) = match false_holder(directory, &kinds) {
+        Some((first, library)) => {
+            let library = Verbatim::new(library);
+            let effect = ForeignChildEffect::BlocksLock { library };
+            (Some(first), (Severity::Critical, effect))
+        }
+        None => (name, effect_of_later_child(*kinds.first()?)),
+    };
+
+    let child = name.and_then(|name| directory.path.child(name).ok());
+    let fact = FindingFact::ForeignChild {
+        example: child.as_ref().map(Into::into),
+        is_only: count == 1,
+        expected_creator: Creator::Contender,
+        effect,
+    };
+
+    let members = Vec::from_iter(child);
+    Some(lock_finding(directory.path, fact, severity, members))
 }
 
 /// A foreign child that would block the next contender after a release, or a contender of another library that sorts before the holder.
@@ -94,35 +89,22 @@ fn false_holder<'a>(
 }
 
 /// How the library with these contenders reacts to a foreign child that is not first.
-fn consequence(contenders: MemberKind) -> (Severity, &'static str) {
+fn effect_of_later_child(contenders: MemberKind) -> (Severity, ForeignChildEffect) {
     match contenders {
         MemberKind::CuratorLock
         | MemberKind::CuratorReadWrite
         | MemberKind::CuratorLatch
         | MemberKind::NativeLock
-        | MemberKind::ApacheLock => (
-            Severity::Info,
-            "It sorts after the contenders, so the lock still works.",
-        ),
-        MemberKind::GoLock => (
-            Severity::Critical,
-            "go-zookeeper expects a number at the end of every name. Without one, its Lock() fails and leaves its own znode behind. \
-             Delete the child.",
-        ),
+        | MemberKind::ApacheLock => (Severity::Info, ForeignChildEffect::SortsLast),
+        MemberKind::GoLock => (Severity::Critical, ForeignChildEffect::FailsGoLock),
         MemberKind::ApacheCandidate => (
             Severity::Warn,
-            "LeaderElectionSupport reads a number in every name and fails on this one. If you use it, delete the child.",
+            ForeignChildEffect::FailsLeaderElectionSupport,
         ),
-        MemberKind::KazooLock => (Severity::Info, "kazoo ignores such children."),
-        MemberKind::KazooLease => (
-            Severity::Warn,
-            "kazoo counts every child as a lease, so fewer clients than allowed can hold the semaphore. Delete the child.",
-        ),
-        kind if kind.is_declared() => (Severity::Info, NOT_DECLARED),
-        _ => (
-            Severity::Info,
-            "It is not known how this library treats it.",
-        ),
+        MemberKind::KazooLock => (Severity::Info, ForeignChildEffect::IgnoredByKazoo),
+        MemberKind::KazooLease => (Severity::Warn, ForeignChildEffect::CountsAsLease),
+        kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
+        _ => (Severity::Info, ForeignChildEffect::Unknown),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Contenders of a lock that block each other or outlive their client.
 
-use zooscope_protocol::{Finding, Member, SessionId, Severity};
+use zooscope_protocol::finding::OwnedZnode;
+use zooscope_protocol::{Finding, FindingFact, Member, SessionId, Severity};
 
 use super::foreign::foreign_child;
 use super::lock_finding;
@@ -48,59 +49,46 @@ fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) ->
             let waiter = own
                 .filter_map(|position| member(&position.name))
                 .find(|own| own.waits_for.is_some())?;
-            let (code, severity, sentence) =
-                describe_self_wait(directory, rule, session, &holder, &waiter);
 
-            Some(lock_finding(
-                directory.path,
-                code,
-                severity,
-                sentence,
-                vec![holder.path, waiter.path],
-            ))
+            let (fact, severity) = self_wait_fact(directory, rule, session, &holder, &waiter);
+            let members = vec![holder.path, waiter.path];
+            Some(lock_finding(directory.path, fact, severity, members))
         })
 }
 
-fn describe_self_wait(
+fn self_wait_fact(
     directory: &Directory<'_>,
     rule: &HolderRule,
     session: SessionId,
     holder: &Member,
     waiter: &Member,
-) -> (&'static str, Severity, String) {
-    let kind = rule.member_kind();
-    let name = &waiter.name;
-    if kind == Some(MemberKind::KazooLock) && kazoo_object(&holder.name) == kazoo_object(name) {
-        let sentence = format!(
-            "The client of session {session} created both {} and {name} for one lock object, because a reply was lost. It knows only one \
-             of them, so the other one remains until the session ends. Restart that client, or release the holder if it does no work.",
-            holder.name
-        );
-        return ("leaked_contender", Severity::Critical, sentence);
+) -> (FindingFact, Severity) {
+    let is_kazoo = rule.member_kind() == Some(MemberKind::KazooLock);
+    if is_kazoo && kazoo_object(&holder.name) == kazoo_object(&waiter.name) {
+        let fact = FindingFact::LeakedContender {
+            session,
+            first: (&holder.path).into(),
+            second: (&waiter.path).into(),
+            is_holding: true,
+        };
+        return (fact, Severity::Critical);
     }
 
     // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
-    let between = waiter
-        .waits_for
-        .as_ref()
-        .and_then(|path| rule.member(directory, path));
-    let other = between
-        .as_ref()
-        .and_then(|member| member.session)
-        .filter(|other| *other != session);
-    let consequence = match (other, between) {
-        (Some(other), Some(between)) => format!(
-            "It queues behind {} of session {other}, which waits for this lock, too. Unless another thread releases the lock, neither \
-             session continues. End one of the two processes.",
-            between.name
-        ),
-        _ => "These are two threads of one process, or one thread that waits for itself forever."
-            .to_owned(),
+    let predecessor = waiter.waits_for.as_ref().and_then(|path| {
+        let owner = rule.member(directory, path)?.session?;
+        (owner != session).then(|| OwnedZnode {
+            znode: path.into(),
+            session: owner,
+        })
+    });
+
+    let fact = FindingFact::SelfWait {
+        session,
+        waiter: (&waiter.path).into(),
+        predecessor,
     };
-    let sentence = format!(
-        "Session {session} holds this lock and also waits for it with {name}. {consequence}"
-    );
-    ("self_wait", Severity::Warn, sentence)
+    (fact, Severity::Warn)
 }
 
 /// Two waiters of one kazoo lock object, which knows only one of them. When the other one acquires the lock, nobody releases it.
@@ -128,20 +116,14 @@ fn leaked_waiter(
         if let Some((first, second)) =
             duplicate.and_then(|(_, duplicate)| waiter(duplicate).zip(waiter(position)))
         {
-            let sentence = format!(
-                "The client of session {session} created both {} and {} for one lock object, because a reply was lost. It knows only one \
-                 of them. When the other one gets the lock, nobody releases it until the session ends. Restart that client.",
-                first.name, second.name
-            );
+            let fact = FindingFact::LeakedContender {
+                session: *session,
+                first: (&first.path).into(),
+                second: (&second.path).into(),
+                is_holding: false,
+            };
             let members = vec![first.path, second.path];
-
-            return Some(lock_finding(
-                directory.path,
-                "leaked_contender",
-                Severity::Warn,
-                sentence,
-                members,
-            ));
+            return Some(lock_finding(directory.path, fact, Severity::Warn, members));
         }
 
         own.push((*session, position));
@@ -182,18 +164,15 @@ fn persistent_contender(
         .iter()
         .take(MAX_SCANNED)
         .find(is_persistent)?;
-    let sentence = format!(
-        "{} is persistent, so it remains if its client dies. Its data may show who created it. Release it if that client is no longer \
-         running.",
-        first.name
-    );
 
-    let members = directory.path.child(&first.name).into_iter().collect();
+    let path = directory.path.child(&first.name).ok()?;
+    let fact = FindingFact::PersistentContender {
+        znode: (&path).into(),
+    };
     Some(lock_finding(
         directory.path,
-        "persistent_contender",
+        fact,
         Severity::Warn,
-        sentence,
-        members,
+        vec![path],
     ))
 }

@@ -1,9 +1,10 @@
 //! Locks that are held or waited for too long, and holders whose clients may be gone.
 
-use zooscope_protocol::{Finding, LockKind, Member, Severity, ZnodePath};
+use zooscope_protocol::fact::{Client, Excerpt};
+use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
 use crate::directory_findings::lock_finding;
-use crate::holders::{HolderRule, describe_member};
+use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::{DetectedLock, kind_by_name};
 use crate::state::ClusterState;
@@ -45,26 +46,15 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
 
-        let client = describe_member(&holder);
-        let held = if tenure.seen {
-            format!("{client} has held this lock since {:#}", tenure.since)
-        } else {
-            // ZooKeeper stores when a contender queued, not when it acquired.
-            format!(
-                "{client} holds this lock and has been in its queue since {:#}",
-                tenure.since
-            )
+        let may_be_election = may_be_election(state, path, lock);
+        let fact = FindingFact::HeldLong {
+            holder: Client::of(&holder),
+            since: tenure.since,
+            is_exact: tenure.seen,
+            may_be_election,
         };
-
-        let (severity, remark) = election_remark(state, path, lock, severity);
-        let sentence = format!("{held}. Other clients are waiting.{remark}");
-        found.push(lock_finding(
-            path,
-            "held_long",
-            severity,
-            sentence,
-            vec![holder.path],
-        ));
+        let severity = severity.min(max_severity(may_be_election));
+        found.push(lock_finding(path, fact, severity, vec![holder.path]));
     }
 }
 
@@ -85,41 +75,33 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .and_then(|directory| lock.rule.waiters(&directory, 1).pop());
         let Some(waiter) = waiter else { continue };
 
-        let (severity, remark) = election_remark(state, path, lock, severity);
-        let sentence = format!(
-            "{} has been waiting for this lock since {since:#}.{remark}",
-            describe_member(&waiter)
-        );
-
-        found.push(lock_finding(
-            path,
-            "waiting_long",
-            severity,
-            sentence,
-            vec![waiter.path],
-        ));
+        let may_be_election = may_be_election(state, path, lock);
+        let fact = FindingFact::WaitingLong {
+            waiter: Client::of(&waiter),
+            since,
+            may_be_election,
+        };
+        let severity = severity.min(max_severity(may_be_election));
+        found.push(lock_finding(path, fact, severity, vec![waiter.path]));
     }
 }
 
-/// Lowers the severity and adds a remark if the lock may be an election. Some elections have the layout of a mutex, and leaders hold for
-/// long.
-fn election_remark(
-    state: &ClusterState,
-    path: &ZnodePath,
-    lock: &DetectedLock,
-    severity: Severity,
-) -> (Severity, &'static str) {
+/// Some elections have the layout of a mutex.
+fn may_be_election(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> bool {
     let is_election = |name: &&str| name.ends_with("Election") || name.ends_with("LeaderSelector");
     let is_mutex =
         || changes_hands_often(state, path) || kind_by_name(path) == Some(LockKind::Mutex);
-    if !lock.recipe.names.iter().any(is_election) || is_mutex() {
-        return (severity, "");
-    }
 
-    (
-        severity.min(Severity::Warn),
-        " This is normal for a leader election.",
-    )
+    lock.recipe.names.iter().any(is_election) && !is_mutex()
+}
+
+/// Leaders hold for long, and candidates wait for long.
+fn max_severity(may_be_election: bool) -> Severity {
+    if may_be_election {
+        Severity::Warn
+    } else {
+        Severity::Critical
+    }
 }
 
 /// Whether contenders have left at least once an hour since the directory was created. Candidates for an election stay.
@@ -167,16 +149,14 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
             .into_iter()
             .filter(is_old);
 
-        found.extend(old.take(MAX_REPORTED).map(|lease| {
-            let sentence = format!(
-                "{} has held a persistent lease since {:#}. It may be abandoned: ZooKeeper keeps the lease when its client dies. If the client is \
-                 no longer running, release {}.",
-                lease.identity.as_deref().unwrap_or("A client without an identifier"),
-                lease.created,
-                lease.name,
-            );
-            lock_finding(path, "possibly_abandoned", severity, sentence, vec![lease.path])
-        }));
+        for lease in old.take(MAX_REPORTED) {
+            let fact = FindingFact::PossiblyAbandoned {
+                lease: (&lease.path).into(),
+                holder_name: lease.identity.map(|name| Excerpt::new(&lease.path, name)),
+                since: lease.created,
+            };
+            found.push(lock_finding(path, fact, severity, vec![lease.path]));
+        }
     }
 }
 
@@ -203,24 +183,11 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
                 continue;
             };
 
-            let end = match client.expires {
-                Some(expires) => format!("at about {expires:#}"),
-                None => "when it times out".to_owned(),
+            let fact = FindingFact::HolderDisconnected {
+                holder: Client::of(&holder),
+                expires: client.expires,
             };
-            let sentence = format!(
-                "{} holds this lock and has no connection to any server. Unless its client reconnects, its session ends {end}, and the \
-                 next client gets the lock. Waiting is safer than releasing.",
-                describe_member(&holder)
-            );
-
-            let members = vec![holder.path];
-            found.push(lock_finding(
-                path,
-                "holder_disconnected",
-                Severity::Info,
-                sentence,
-                members,
-            ));
+            found.push(lock_finding(path, fact, Severity::Info, vec![holder.path]));
         }
     }
 }
@@ -232,21 +199,11 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
 /// within milliseconds.
 pub(super) fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.wedged_semaphores() {
-        let sentence = format!(
-            "This semaphore is stuck: a lease was returned, but {} has been pending since at least {:#}. Two clients have created leases \
-             at the same time and wait for each other, because a znode of `locks` was deleted, or because the maximum number of leases \
-             was reduced. Delete the pending lease, and wait for the next finding before you delete another one.",
-            stalled.lease.name(),
-            stalled.since,
-        );
-
+        let fact = FindingFact::WedgedSemaphore {
+            lease: (&stalled.lease).into(),
+            since: stalled.since,
+        };
         let members = vec![stalled.lease.clone()];
-        found.push(lock_finding(
-            path,
-            "wedged_semaphore",
-            Severity::Critical,
-            sentence,
-            members,
-        ));
+        found.push(lock_finding(path, fact, Severity::Critical, members));
     }
 }

@@ -1,13 +1,16 @@
 //! Stalled queues, items that are taken for too long, and poison items.
 
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::{ConsumerActivity, ItemClaim, Period, RetryEvidence};
 use zooscope_protocol::{
-    Finding, FindingScope, Item, QueueKind, Severity, Stat, Timestamp, ZnodePath,
+    ClientInfo, Finding, FindingFact, FindingScope, Item, QueueKind, Severity, Timestamp, ZnodePath,
 };
 
 use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
 use crate::members::MemberKind;
 use crate::observations::{QueueFlow, ReturningItem};
 use crate::recipes::{DetectedQueue, TakenItems};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 /// The maximum number of items that are reported for one queue.
@@ -15,18 +18,11 @@ const MAX_REPORTED: usize = 16;
 
 fn queue_finding(
     queue: &ZnodePath,
-    code: &str,
+    fact: FindingFact,
     severity: Severity,
-    sentence: String,
     members: Vec<ZnodePath>,
 ) -> Finding {
-    Finding::new(
-        code,
-        severity,
-        FindingScope::Queue(queue.clone()),
-        sentence,
-        members,
-    )
+    Finding::new(fact, severity, FindingScope::Queue(queue.clone()), members)
 }
 
 /// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
@@ -40,25 +36,11 @@ pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
         let Some(first) = old.first() else { continue };
 
-        let (items, exist) = if old.len() == 1 {
-            ("item is", "exists")
-        } else {
-            ("items are", "exist")
+        let fact = FindingFact::TakenOrphan {
+            count: saturating_u32(old.len()),
+            example: first.into(),
         };
-        let sentence = format!(
-            "{} {items} marked as taken but no longer {exist}, for example {}. Either the item was deleted while its consumer processed \
-             it, or the consumer did not delete its claim. The claim is deleted when the session of the consumer ends.",
-            old.len(),
-            first.name(),
-        );
-
-        found.push(queue_finding(
-            path,
-            "taken_orphan",
-            Severity::Warn,
-            sentence,
-            old,
-        ));
+        found.push(queue_finding(path, fact, Severity::Warn, old));
     }
 }
 
@@ -95,12 +77,12 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
     state.seconds_since(since) >= state.thresholds.queue
 }
 
-/// The severity and the advice. A queue that belongs to a system should be left alone.
-fn advice(queue: &DetectedQueue, advice: &'static str) -> (Severity, &'static str) {
-    queue
-        .recipe
-        .protection
-        .map_or((Severity::Warn, advice), |reason| (Severity::Info, reason))
+/// A queue that belongs to a system should be left alone.
+fn stall_severity(queue: &DetectedQueue) -> Severity {
+    match queue.recipe.protection {
+        Some(_) => Severity::Info,
+        None => Severity::Warn,
+    }
 }
 
 pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -117,22 +99,14 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let (severity, advice) = advice(
-            queue,
-            "Start a consumer, or find out why it does not take this item.",
-        );
-        let sentence = format!(
-            "No item has left this queue since {since}, and there is no sign of a consumer. The first item is {}, created at {}. {advice}",
-            item.name, item.created
-        );
-
-        found.push(queue_finding(
-            path,
-            "no_consumer",
-            severity,
-            sentence,
-            vec![item.path],
-        ));
+        let fact = FindingFact::NoConsumer {
+            since,
+            first_item: (&item.path).into(),
+            created: item.created,
+            protection: queue.recipe.protection.map(Verbatim::new),
+        };
+        let severity = stall_severity(queue);
+        found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
 }
 
@@ -147,23 +121,13 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let (severity, advice) = advice(
-            queue,
-            "Look at its data, and move it to the end of the queue if it blocks a consumer.",
-        );
-        let sentence = format!(
-            "{} has been the first item of this queue since {since:#}, while others behind it have left. Its consumer hangs, is slow, or \
-             cannot process it. {advice}",
-            item.name
-        );
-
-        found.push(queue_finding(
-            path,
-            "stuck_head",
-            severity,
-            sentence,
-            vec![item.path],
-        ));
+        let fact = FindingFact::StuckHead {
+            item: (&item.path).into(),
+            since,
+            protection: queue.recipe.protection.map(Verbatim::new),
+        };
+        let severity = stall_severity(queue);
+        found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
 }
 
@@ -191,51 +155,37 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .collect();
         taken.sort_by_key(|(_, _, stat)| stat.ctime);
 
-        for (item, claim, stat) in taken.into_iter().take(MAX_REPORTED) {
-            let client = state.current_client(stat.owner(), stat.ctime);
-            let is_disconnected = client.is_some_and(|client| client.connected == Some(false));
-            let (code, severity) = match (is_long(stat.ctime), is_disconnected) {
-                (true, _) => ("taken_long", Severity::Warn),
-                (false, true) => ("taken_idle", Severity::Info),
-                (false, false) => continue,
+        for (item, claim_path, stat) in taken.into_iter().take(MAX_REPORTED) {
+            let session = stat.owner();
+            let activity = consumer_activity(state.current_client(session, stat.ctime));
+            if !is_long(stat.ctime) && activity != ConsumerActivity::Disconnected {
+                continue;
+            }
+
+            let address = session.and_then(|session| state.session_report.client_address(session));
+            let claim = ItemClaim {
+                item: (&item).into(),
+                since: stat.ctime,
+                session,
+                address: address.map(Verbatim::new),
+                activity,
+            };
+            let (fact, severity) = if is_long(stat.ctime) {
+                (FindingFact::TakenLong { claim }, Severity::Warn)
+            } else {
+                (FindingFact::TakenIdle { claim }, Severity::Info)
             };
 
-            let explanation = match client {
-                _ if is_disconnected => {
-                    "The session has no connection; the item is free again when it expires."
-                }
-                Some(client) if client.last_operation.as_deref() == Some("PING") => {
-                    "The session sends nothing but pings: the consumer is still working, or has forgotten the item."
-                }
-                _ => {
-                    "Check this consumer: the item is free again when it returns it or its session ends."
-                }
-            };
-            let sentence = format!(
-                "{} has been taken since {:#} by {}. {explanation}",
-                item.name(),
-                stat.ctime,
-                describe_consumer(state, stat)
-            );
-
-            found.push(queue_finding(
-                path,
-                code,
-                severity,
-                sentence,
-                vec![item, claim],
-            ));
+            found.push(queue_finding(path, fact, severity, vec![item, claim_path]));
         }
     }
 }
 
-fn describe_consumer(state: &ClusterState, claim: &Stat) -> String {
-    let Some(session) = claim.owner() else {
-        return "an unknown consumer".to_owned();
-    };
-    match state.session_report.client_address(session) {
-        Some(client) => format!("{client} (session {session})"),
-        None => format!("session {session}"),
+fn consumer_activity(client: Option<&ClientInfo>) -> ConsumerActivity {
+    match client {
+        Some(client) if client.connected == Some(false) => ConsumerActivity::Disconnected,
+        Some(client) if client.last_operation.as_deref() == Some("PING") => ConsumerActivity::Idle,
+        _ => ConsumerActivity::Unknown,
     }
 }
 
@@ -252,53 +202,31 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
         items.sort_by_key(|item| (item.since, item.znode.clone()));
 
         for item in items.into_iter().take(MAX_REPORTED) {
-            let (severity, sentence) = describe_returning(item);
-            let members = queue.items.child(&item.znode.name).into_iter().collect();
-            found.push(queue_finding(
-                path,
-                "poison_loop",
-                severity,
-                sentence,
-                members,
-            ));
+            let Ok(znode) = queue.items.child(&item.znode.name) else {
+                continue;
+            };
+
+            let (evidence, severity) = retry_evidence(item);
+            let fact = FindingFact::PoisonLoop {
+                item: (&znode).into(),
+                min_retries: round_down(item.times),
+                since: item.since,
+                evidence,
+            };
+            found.push(queue_finding(path, fact, severity, vec![znode]));
         }
     }
 }
 
-fn describe_returning(item: &ReturningItem) -> (Severity, String) {
-    const ADVICE: &str =
-        "Look at its data, and move it to the dead letters if it cannot be processed.";
-
-    let name = &item.znode.name;
-    let times = round_down(item.times);
-    let since = item.since;
-    let Some(data) = &item.data else {
-        let sentence = format!(
-            "{name} keeps coming back: consumers have taken and returned it at least {times} times since {since:#}. {ADVICE}"
-        );
-        return (Severity::Warn, sentence);
-    };
-
-    let (severity, cause) = if item.is_quick() {
-        (
-            Severity::Warn,
-            "Its consumer probably fails and puts it back.",
-        )
-    } else {
-        (
-            Severity::Info,
-            "Its consumer fails and puts it back, or a producer adds the same data regularly.",
-        )
-    };
-    let sentence = format!(
-        "{name} likely keeps coming back: the same {} bytes have left the queue and returned at least {times} times since {since:#}. {cause} \
-         {ADVICE}",
-        data.len()
-    );
-    (severity, sentence)
+fn retry_evidence(item: &ReturningItem) -> (RetryEvidence, Severity) {
+    match item.data {
+        None => (RetryEvidence::Claims, Severity::Warn),
+        Some(_) if item.is_quick() => (RetryEvidence::SameDataAtOnce, Severity::Warn),
+        Some(_) => (RetryEvidence::SameDataLater, Severity::Info),
+    }
 }
 
-/// Rounds down to 1, 2, 5, 10, 20, 50 and so on, so that the sentence rarely changes.
+/// Rounds down to 1, 2, 5, 10, 20, 50 and so on, so that the fact rarely changes.
 fn round_down(times: u32) -> u32 {
     let power = 10_u32.pow(times.max(1).ilog10());
     match times / power {
@@ -308,8 +236,8 @@ fn round_down(times: u32) -> u32 {
     }
 }
 
-/// How soon the list of a queue's items will be too long for clients, as a sentence to append.
-pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<String> {
+/// How soon the list of a queue's items will be too long for clients.
+pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<Period> {
     let queue_path = if state.queue(path).is_some() {
         path.clone()
     } else {
@@ -331,15 +259,12 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
         return None;
     }
 
-    let period = match items_left as f64 / growth / 3_600.0 {
-        ..1.0 => "an hour",
-        1.0..24.0 => "a day",
-        24.0..168.0 => "a week",
-        _ => return None,
-    };
-    Some(format!(
-        " At the current rate, the limit is reached within {period}."
-    ))
+    match items_left as f64 / growth / 3_600.0 {
+        ..1.0 => Some(Period::Hour),
+        1.0..24.0 => Some(Period::Day),
+        24.0..168.0 => Some(Period::Week),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

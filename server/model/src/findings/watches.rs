@@ -1,9 +1,12 @@
 //! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many that wake at once.
 
-use zooscope_protocol::{Finding, Member, MemberState, SessionId, Severity, ZnodePath};
+use zooscope_protocol::fact::Client;
+use zooscope_protocol::{
+    Finding, FindingFact, Member, MemberState, SessionId, Severity, ZnodePath,
+};
 
 use crate::directory_findings::lock_finding;
-use crate::holders::describe_member;
+use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::watch_analysis::{SilentWaiter, WatchedLock};
 
@@ -29,14 +32,14 @@ pub(super) fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
                 let waiter = lock
                     .current_waiter(waiter, &silent)
                     .filter(|_| !is_reported)?;
-                describe_silent(&lock, &waiter, &silent)
+                silent_waiter_finding(&lock, &waiter, &silent)
             });
         found.extend(silent.take(MAX_REPORTED));
     }
 }
 
 /// `None` if the watched znode was deleted between the two reports.
-fn describe_silent(
+fn silent_waiter_finding(
     lock: &WatchedLock<'_>,
     waiter: &Member,
     silent: &SilentWaiter,
@@ -47,35 +50,26 @@ fn describe_silent(
     };
 
     let later = silent.watched.iter().find(is_later);
-    let (code, explanation) = match (later, silent.deleted.first()) {
-        (Some(later), _) => (
-            "watches_later",
-            format!(
-                "and watches {0}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). End the session \
-                 of {0}, and update kazoo.",
-                later.name(),
-            ),
-        ),
-        (None, Some(deleted)) => (
-            "predecessor_gone",
-            format!(
-                "and watches {}, which no longer exists, so it never wakes up. Restart its client.",
-                deleted.name()
-            ),
-        ),
-        (None, None) if silent.watched.is_empty() => (
-            "never_wakes",
-            "but does not watch its predecessor, according to two reports of its server. It never wakes up, and blocks the lock once it \
-             is first. Restart its client."
-                .to_owned(),
-        ),
+    let client = Client::of(waiter);
+    let znode = (&waiter.path).into();
+    let fact = match (later, silent.deleted.first()) {
+        (Some(later), _) => FindingFact::WatchesLater {
+            waiter: client,
+            znode,
+            watched: later.into(),
+            has_cure: false,
+        },
+        (None, Some(deleted)) => FindingFact::PredecessorGone {
+            waiter: client,
+            znode,
+            watched: deleted.into(),
+        },
+        (None, None) if silent.watched.is_empty() => FindingFact::NeverWakes {
+            waiter: client,
+            znode,
+        },
         (None, None) => return None,
     };
-    let sentence = format!(
-        "{} waits as {} {explanation}",
-        describe_member(waiter),
-        waiter.name
-    );
 
     let watched = later.or(silent.deleted.first());
     let members = std::iter::once(&waiter.path)
@@ -85,26 +79,29 @@ fn describe_silent(
 
     Some(lock_finding(
         lock.directory.path,
-        code,
+        fact,
         Severity::Critical,
-        sentence,
         members,
     ))
 }
 
 pub(super) fn watches_later(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
-        found.extend(state.stuck_readers(&lock).into_iter().map(|(reader, writer)| {
-            let sentence = format!(
-                "{} waits as {} and watches {writer}, which is behind it and waits for it, so neither continues (a bug in kazoo before \
-                 2.9). Delete {writer}, or end its session, and update kazoo.",
-                describe_member(&reader),
-                reader.name,
-                writer = writer.name,
-            );
+        for (reader, writer) in state.stuck_readers(&lock) {
+            let fact = FindingFact::WatchesLater {
+                waiter: Client::of(&reader),
+                znode: (&reader.path).into(),
+                watched: (&writer.path).into(),
+                has_cure: true,
+            };
             let members = vec![reader.path, writer.path];
-            lock_finding(lock.directory.path, "watches_later", Severity::Critical, sentence, members)
-        }));
+            found.push(lock_finding(
+                lock.directory.path,
+                fact,
+                Severity::Critical,
+                members,
+            ));
+        }
     }
 }
 
@@ -124,14 +121,12 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
                 lock.member(holder).filter(is_same)
             });
 
-        found.extend(holders.take(MAX_REPORTED).map(|holder| {
-            let sentence = format!(
-                "{} looks like the holder, but ZooKeeper's watches show that it waits for another client. So this lock has another \
-                 recipe, and its holder is unknown. Declare the recipe.",
-                describe_member(&holder)
-            );
-            lock_finding(path, "holder_waits", Severity::Warn, sentence, vec![holder.path])
-        }));
+        for holder in holders.take(MAX_REPORTED) {
+            let fact = FindingFact::HolderWaits {
+                holder: Client::of(&holder),
+            };
+            found.push(lock_finding(path, fact, Severity::Warn, vec![holder.path]));
+        }
     }
 }
 
@@ -145,15 +140,19 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
             .phantoms(lock.directory.path)
             .filter(is_current);
 
-        found.extend(phantoms.take(MAX_REPORTED).map(|(path, session)| {
-            let sentence = format!(
-                "Session {session} watches {} but has no znode here. Most likely it stopped waiting after a timeout, or it only observes \
-                 the lock. If its znode was deleted while it waited, it queues again at the tail when it wakes up, or takes the lock \
-                 without a znode (go-zookeeper).",
-                path.name()
-            );
-            lock_finding(lock.directory.path, "phantom_waiter", Severity::Info, sentence, vec![path.clone()])
-        }));
+        for (path, session) in phantoms.take(MAX_REPORTED) {
+            let fact = FindingFact::PhantomWaiter {
+                session: *session,
+                watched: path.into(),
+            };
+            let members = vec![path.clone()];
+            found.push(lock_finding(
+                lock.directory.path,
+                fact,
+                Severity::Info,
+                members,
+            ));
+        }
     }
 }
 
@@ -179,19 +178,12 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
         } else {
             Severity::Info
         };
-        let sentence = format!(
-            "{} sessions watch {}. When it changes, all of them wake up and send requests at the same time, and almost all have to wait \
-             again.",
-            sessions.len(),
-            path.name()
-        );
+        let fact = FindingFact::Herd {
+            znode: path.into(),
+            session_count: saturating_u32(sessions.len()),
+        };
 
-        found.push(lock_finding(
-            lock.directory.path,
-            "herd",
-            severity,
-            sentence,
-            vec![path.clone()],
-        ));
+        let members = vec![path.clone()];
+        found.push(lock_finding(lock.directory.path, fact, severity, members));
     }
 }

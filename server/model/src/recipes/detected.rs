@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::{
     Confidence, Finding, LockKind, QueueKind, RecipeNames, SessionId, Timestamp, ZnodePath, Zxid,
 };
@@ -116,14 +118,17 @@ impl DetectedRecipe {
             .map_or_else(|| names_of(self.names), |declared| declared.recipe())
     }
 
-    /// How it was recognised, as a sentence.
-    pub(crate) fn detection_reason(&self) -> String {
+    pub(crate) fn detection_reason(&self) -> DetectionReason {
         match self.declared.as_deref().map(DeclaredRecipe::declaration) {
-            None => format!("It has the layout of {}: {}", self.libraries(), self.layout),
-            Some(declaration) => format!(
-                "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
-                declaration.name, declaration.path, declaration.members
-            ),
+            None => DetectionReason::Layout {
+                libraries: self.names.iter().copied().map(Verbatim::new).collect(),
+                layout: Verbatim::new(self.layout),
+            },
+            Some(declaration) => DetectionReason::Declared {
+                recipe: Verbatim::new(&declaration.name),
+                path: Verbatim::new(&declaration.path),
+                members: Verbatim::new(&declaration.members),
+            },
         }
     }
 }

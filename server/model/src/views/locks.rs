@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::fact::{Excerpt, Statement};
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::{Finding, Lock, Member, MemberState, Severity, ZnodePath};
+use zooscope_protocol::recipe::DetectionReason;
+use zooscope_protocol::{Finding, FindingFact, Lock, Member, MemberState, Severity, ZnodePath};
 
 use super::ListPosition;
 use crate::directory_findings::lock_finding;
@@ -12,12 +14,12 @@ use crate::members::Directory;
 use crate::recipes::DetectedLock;
 use crate::revision::Revision;
 
-/// How a lock was recognised, as a sentence. Empty if there is none at the path.
-pub fn lock_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision
-        .lock(path)
-        .map(|lock| lock.recipe.detection_reason())
-        .unwrap_or_default()
+/// How a lock was recognised. `None` if there is none at the path.
+pub fn lock_detection_reason(
+    revision: &Revision,
+    path: &ZnodePath,
+) -> Option<Statement<DetectionReason>> {
+    Some(revision.lock(path)?.recipe.detection_reason().into())
 }
 
 /// The lock at a path, with at most `max_members` holders and as many waiters.
@@ -87,27 +89,18 @@ fn lease_finding(
     let (holder, znode) = directory.child(name)?;
     let end = lease_end(znode.data())?;
     let has_ended = end <= revision.at;
-    let code = if has_ended {
-        "lease_ended"
-    } else {
-        "lease_runs"
-    };
 
-    let sentence = if has_ended {
-        format!(
-            "The lease ended at {end:#} by its holder's clock: the next client that asks gets it."
-        )
+    let end = Excerpt::new(&holder, format!("{end:#}"));
+    let fact = if has_ended {
+        FindingFact::LeaseEnded { end }
     } else {
-        format!(
-            "The lease lasts until {end:#} by its holder's clock, even if the holder's session ends before."
-        )
+        FindingFact::LeaseRuns { end }
     };
 
     Some(lock_finding(
         directory.path,
-        code,
+        fact,
         Severity::Info,
-        sentence,
         vec![holder],
     ))
 }

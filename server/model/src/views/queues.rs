@@ -1,7 +1,9 @@
 //! The views of queues and their items.
 
 use imbl::ordmap::DiffItem;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::{Item, Queue, ZnodePath};
 
 use super::ListPosition;
@@ -11,12 +13,12 @@ use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::{Name, Tree, Znode};
 
-/// How a queue was recognised, as a sentence. Empty if there is none at the path.
-pub fn queue_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision
-        .queue(path)
-        .map(|queue| queue.recipe.detection_reason())
-        .unwrap_or_default()
+/// How a queue was recognised. `None` if there is none at the path.
+pub fn queue_detection_reason(
+    revision: &Revision,
+    path: &ZnodePath,
+) -> Option<Statement<DetectionReason>> {
+    Some(revision.queue(path)?.recipe.detection_reason().into())
 }
 
 pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {

@@ -6,24 +6,73 @@ use std::iter::successors;
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
+use zooscope_protocol::finding::{DeadlockAdvice, DeadlockWait};
 use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
-use zooscope_protocol::{Action, Timestamp};
+use zooscope_protocol::{Action, Finding, FindingFact, FindingScope, Severity, Timestamp};
 
 use super::KnownDeadlocks;
-use super::input::{ContendedLock, Contender, DeadlockLink, LockSession, WaitInput};
+use super::input::{ContendedLock, Contender, DeadlockLink, WaitInput};
 use crate::plan::{plan, target};
+use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
 #[derive(Debug, Clone)]
 pub(super) struct TrackedDeadlock {
+    /// Its members have no identities, because these depend on the reader.
     pub(super) deadlock: Deadlock,
+    cycle: Vec<CycleStep>,
     /// The znodes by which it is recognised in the next revision.
     pub(super) links: Vec<DeadlockLink>,
     /// When it began, by the console's clock.
     pub(super) since: Timestamp,
     /// The indexes of all sessions that wait for each other, not only of those in the cycle.
     pub(super) sessions: Vec<usize>,
+}
+
+impl TrackedDeadlock {
+    /// The deadlock with the identities that a revision shows.
+    pub(super) fn with_identities(&self, input: &WaitInput, revision: &Revision) -> Deadlock {
+        let mut deadlock = self.deadlock.clone();
+        for (member, step) in deadlock.members.iter_mut().zip(&self.cycle) {
+            member.identity = input.sessions[step.session].visible_name(revision);
+        }
+        deadlock
+    }
+
+    pub(super) fn finding(&self, input: &WaitInput) -> Finding {
+        const MAX_NAMED: usize = 8;
+
+        let Deadlock {
+            since,
+            members,
+            victim,
+            ..
+        } = &self.deadlock;
+        let waits = members.iter().zip(&self.cycle).map(|(member, step)| {
+            let waiter = &input.locks[step.lock].waiters[step.waiter];
+            DeadlockWait {
+                client: input.sessions[step.session].client(&waiter.path),
+                holds: (&member.holds).into(),
+                waits_for: (&member.waits_for).into(),
+            }
+        });
+
+        let advice = victim.as_ref().and_then(|victim| victim.advice.fact());
+        let fact = FindingFact::Deadlock {
+            session_count: saturating_u32(members.len()),
+            since: *since,
+            cycle: waits.take(MAX_NAMED).collect(),
+            advice: advice.cloned().unwrap_or(DeadlockAdvice::EndProcess),
+        };
+
+        // The finding is hidden if one of these paths is.
+        let locks = members.iter().map(|member| &member.holds);
+        let evidence = victim.iter().map(|victim| &victim.member).chain(locks);
+
+        let scope = FindingScope::Sessions(members.iter().map(|member| member.session).collect());
+        Finding::new(fact, Severity::Critical, scope, evidence.cloned().collect())
+    }
 }
 
 pub(super) fn find(
@@ -202,7 +251,7 @@ impl StuckSessions {
 }
 
 /// A session and the lock for which it waits, as indexes.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 struct CycleStep {
     session: usize,
     lock: usize,
@@ -244,7 +293,7 @@ fn describe(
     let links: Vec<DeadlockLink> = links.collect();
     let members = with_held_locks(&cycle).map(|(step, held)| DeadlockMember {
         session: input.sessions[step.session].id,
-        identity: input.sessions[step.session].identity.clone(),
+        identity: None,
         holds: input.locks[held].path.clone(),
         waits_for: input.locks[step.lock].path.clone(),
     });
@@ -261,6 +310,7 @@ fn describe(
 
     Some(TrackedDeadlock {
         deadlock,
+        cycle,
         links,
         since,
         sessions,
@@ -361,14 +411,13 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
             plan(state, "", &Action::Release(target)).ok()?;
 
-            let next = lock.waiters.first().and_then(|waiter| waiter.session);
-            let next = next.map(|next| format!(" {} gets it next.", session_name(input, next)));
-            let sentence = format!(
-                "Release {}, held by {}.{} Releasing this one affects the fewest waiters.",
-                lock.path,
-                session_name(input, session),
-                next.unwrap_or_default()
-            );
+            let next = lock.waiters.first();
+            let advice = DeadlockAdvice::ReleaseLock {
+                lock: (&lock.path).into(),
+                holder: input.sessions[session].client(&holder.path),
+                next_holder: next
+                    .and_then(|next| Some(input.sessions[next.session?].client(&next.path))),
+            };
 
             let lock = lock.path.clone();
             let member = holder.path.clone();
@@ -377,12 +426,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 lock,
                 member,
                 blocked_total: saturating_u32(waiters),
-                sentence,
+                advice: advice.into(),
             })
         })
-}
-
-fn session_name(input: &WaitInput, session: usize) -> String {
-    let LockSession { id, identity, .. } = &input.sessions[session];
-    identity.clone().unwrap_or_else(|| format!("session {id}"))
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use zooscope_protocol::fact::Client;
 use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
 
+use crate::revision::Revision;
 use crate::state::ClusterState;
 
 /// The contended locks and the sessions that hold them or wait for them.
@@ -40,11 +42,36 @@ pub(super) struct Contender {
 #[derive(Debug)]
 pub(super) struct LockSession {
     pub(super) id: SessionId,
-    pub(super) identity: Option<String>,
+    identity: Option<Identity>,
     /// The indexes of the locks that it holds.
     pub(super) holds: Vec<usize>,
     /// The locks for which it waits, each with its index among the waiters.
     pub(super) waits: Vec<(usize, usize)>,
+}
+
+/// The name of a client, and the znode in which it was found.
+#[derive(Debug)]
+struct Identity {
+    name: String,
+    znode: ZnodePath,
+}
+
+impl LockSession {
+    /// `None` if the name comes from a znode that is hidden or masked in the revision.
+    pub(super) fn visible_name(&self, revision: &Revision) -> Option<String> {
+        let identity = self.identity.as_ref()?;
+        revision
+            .shows_data(&identity.znode)
+            .then(|| identity.name.clone())
+    }
+
+    /// `contender` is one of its znodes, for a client without a name.
+    pub(super) fn client(&self, contender: &ZnodePath) -> Client {
+        match &self.identity {
+            Some(Identity { name, znode }) => Client::new(znode, Some(name), Some(self.id)),
+            None => Client::new(contender, None, Some(self.id)),
+        }
+    }
 }
 
 /// One session of a deadlock, with the czxids of its holder and waiter znodes.
@@ -143,7 +170,7 @@ impl WaitInput {
             identity,
             ..
         } = member;
-        let session = session.map(|id| self.add_session(id, identity));
+        let session = session.map(|id| self.add_session(id, identity, &path));
 
         Contender {
             path,
@@ -154,7 +181,7 @@ impl WaitInput {
         }
     }
 
-    fn add_session(&mut self, id: SessionId, identity: Option<String>) -> usize {
+    fn add_session(&mut self, id: SessionId, name: Option<String>, znode: &ZnodePath) -> usize {
         let index = *self.session_indexes.entry(id).or_insert_with(|| {
             self.sessions.push(LockSession {
                 id,
@@ -166,7 +193,11 @@ impl WaitInput {
         });
 
         let session = &mut self.sessions[index];
-        session.identity = session.identity.take().or(identity);
+        if let (None, Some(name)) = (&session.identity, name) {
+            let znode = znode.clone();
+            session.identity = Some(Identity { name, znode });
+        }
+
         index
     }
 }

@@ -11,8 +11,8 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::{
-    Action, ClusterStatus, Confidence, Declaration, LockKind, LockMode, MemberState, QueueKind,
-    RefusalCode, Step, Target, Timestamp, Zxid,
+    Action, ClusterStatus, Confidence, Declaration, FindingCode, LockKind, LockMode, MemberState,
+    QueueKind, RefusalCode, Step, Target, Timestamp, Zxid,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -164,12 +164,14 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
     let foreign = lock
         .findings
         .iter()
-        .find(|finding| finding.code == "foreign_child")
+        .find(|finding| finding.code() == FindingCode::ForeignChild)
         .unwrap();
-    assert_contains(&foreign.sentence, "w-99999999999");
-    assert_contains(&foreign.sentence, "`members`");
+    assert_contains(&foreign.statement.to_string(), "w-99999999999");
+    assert_contains(&foreign.statement.to_string(), "`members`");
 
-    let because = views::lock_detection_reason(&revision, &locks[0]);
+    let because = views::lock_detection_reason(&revision, &locks[0])
+        .unwrap()
+        .to_string();
     assert!(
         because.starts_with("The configuration declares it as `orders`: "),
         "{because}"

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::action::{EffectCode, WarningCode};
-use zooscope_protocol::{Action, ClientInfo, FindingScope, Severity, Target, Timestamp};
+use zooscope_protocol::{
+    Action, ClientInfo, FindingCode, FindingScope, Severity, Target, Timestamp,
+};
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
@@ -17,22 +19,27 @@ use crate::test_tree::{TestTree, guid, hex};
 fn recorded_trees_have_no_false_findings() {
     // These recordings show a problem.
     let expected = [
-        ("curator-5.7-mutex-deadlock", "deadlock"),
-        ("curator-5.7-mutex-same-session", "self_wait"),
-        ("kazoo-2.11-lock-nonephemeral", "persistent_contender"),
-        ("kazoo-2.11-lock-self-deadlock", "self_wait"),
+        ("curator-5.7-mutex-deadlock", FindingCode::Deadlock),
+        ("curator-5.7-mutex-same-session", FindingCode::SelfWait),
+        (
+            "kazoo-2.11-lock-nonephemeral",
+            FindingCode::PersistentContender,
+        ),
+        ("kazoo-2.11-lock-self-deadlock", FindingCode::SelfWait),
     ];
 
     for file in Fixture::files() {
         let revision = one_second_later(fixture(&file));
-        let codes: Vec<String> = findings(&revision)
+        let codes: Vec<FindingCode> = findings(&revision)
             .into_iter()
             // The clients waited until the tree was recorded.
-            .filter(|finding| finding.severity > Severity::Info && finding.code != "waiting_long")
-            .map(|finding| finding.code)
+            .filter(|finding| {
+                finding.severity > Severity::Info && finding.code() != FindingCode::WaitingLong
+            })
+            .map(|finding| finding.code())
             .collect();
 
-        let expected: Vec<&str> = expected
+        let expected: Vec<FindingCode> = expected
             .iter()
             .filter(|(name, _)| *name == file)
             .map(|(_, code)| *code)
@@ -83,7 +90,7 @@ fn long_held_lock_is_reported_by_thresholds() {
 
     let severity = |seconds: i64| {
         let later = tick_after(&now, seconds);
-        find(&later, "held_long").map(|finding| finding.severity)
+        find(&later, FindingCode::HeldLong).map(|finding| finding.severity)
     };
 
     assert_eq!(severity(50), None);
@@ -91,8 +98,11 @@ fn long_held_lock_is_reported_by_thresholds() {
     assert_eq!(severity(305), Some(Severity::Warn));
     assert_eq!(severity(605), Some(Severity::Critical));
 
-    let sentences =
-        [100, 101].map(|seconds| expect_finding(&tick_after(&now, seconds), "held_long").sentence);
+    let sentences = [100, 101].map(|seconds| {
+        expect_finding(&tick_after(&now, seconds), FindingCode::HeldLong)
+            .statement
+            .to_string()
+    });
     assert_eq!(
         sentences[0], sentences[1],
         "the sentence does not change every second"
@@ -111,14 +121,14 @@ fn long_wait_is_reported_except_in_elections() {
     }
 
     let now = zk.revision();
-    assert_eq!(find(&tick_after(&now, 5), "waiting_long"), None);
+    assert_eq!(find(&tick_after(&now, 5), FindingCode::WaitingLong), None);
     let later = tick_after(&now, 40);
-    let finding = expect_finding(&later, "waiting_long");
+    let finding = expect_finding(&later, FindingCode::WaitingLong);
     assert_eq!(
         (finding.severity, &finding.about),
         (Severity::Warn, &FindingScope::Lock(at("/l")))
     );
-    assert!(finding.sentence.contains("0x0000000000000002"));
+    assert!(finding.statement.to_string().contains("0x0000000000000002"));
 
     assert_eq!(
         views::lock(&later, &at("/l"), 1).unwrap().findings,
@@ -131,26 +141,26 @@ fn leaked_kazoo_contender_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/two", &[1, 1]);
     assert_eq!(
-        expect_finding(&zk.revision(), "self_wait").severity,
+        expect_finding(&zk.revision(), FindingCode::SelfWait).severity,
         Severity::Warn
     );
-    assert_eq!(find(&zk.revision(), "leaked_contender"), None);
+    assert_eq!(find(&zk.revision(), FindingCode::LeakedContender), None);
 
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
     zk.ephemeral(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
     assert_eq!(
-        expect_finding(&zk.revision(), "leaked_contender").severity,
+        expect_finding(&zk.revision(), FindingCode::LeakedContender).severity,
         Severity::Critical
     );
-    assert_eq!(find(&zk.revision(), "self_wait"), None);
+    assert_eq!(find(&zk.revision(), FindingCode::SelfWait), None);
 
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
     zk.ephemeral(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
     zk.ephemeral(&format!("/wait/{}__lock__0000000002", hex(5)), 2);
     assert_eq!(
-        expect_finding(&zk.revision(), "leaked_contender").severity,
+        expect_finding(&zk.revision(), FindingCode::LeakedContender).severity,
         Severity::Warn
     );
 
@@ -187,7 +197,8 @@ fn long_leadership_is_not_critical() {
 
         assert!(found.iter().all(|finding| {
             finding
-                .sentence
+                .statement
+                .to_string()
                 .ends_with("This is normal for a leader election.")
         }));
     }
@@ -205,7 +216,7 @@ fn long_leadership_is_not_critical() {
         assert!(
             found
                 .iter()
-                .all(|finding| !finding.sentence.contains("election")),
+                .all(|finding| !finding.statement.to_string().contains("election")),
             "{found:?}"
         );
     }
@@ -215,12 +226,18 @@ fn long_leadership_is_not_critical() {
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);
 
-    let after = |seconds: i64| expect_finding(&tick_after(&zk.revision(), seconds), "held_long");
+    let after =
+        |seconds: i64| expect_finding(&tick_after(&zk.revision(), seconds), FindingCode::HeldLong);
     assert_eq!(
         (after(700).severity, after(40_000).severity),
         (Severity::Critical, Severity::Warn)
     );
-    assert!(after(700).sentence.ends_with("Other clients are waiting."));
+    assert!(
+        after(700)
+            .statement
+            .to_string()
+            .ends_with("Other clients are waiting.")
+    );
 }
 
 #[test]
@@ -238,14 +255,14 @@ fn disconnected_holder_is_reported_with_its_end() {
 
         find(
             &now.with_session_report(Arc::new(client_report(now.at, 1, client)), now.at),
-            "holder_disconnected",
+            FindingCode::HolderDisconnected,
         )
     };
 
     assert_eq!((finding_with(None), finding_with(Some(true))), (None, None));
     let finding = finding_with(Some(false)).unwrap();
     assert_eq!(finding.severity, Severity::Info);
-    assert_contains(&finding.sentence, "1970-01-01 00:00:00 UTC");
+    assert_contains(&finding.statement.to_string(), "1970-01-01 00:00:00 UTC");
 }
 
 #[test]
@@ -261,17 +278,17 @@ fn old_persistent_lease_is_possibly_abandoned() {
     }
 
     let revision = zk.revision();
-    assert_eq!(find(&revision, "possibly_abandoned"), None);
+    assert_eq!(find(&revision, FindingCode::PossiblyAbandoned), None);
 
     // Only the time changes, and nobody waits.
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
-    let finding = expect_finding(&later, "possibly_abandoned");
+    let finding = expect_finding(&later, FindingCode::PossiblyAbandoned);
     let lease = lock_at(&later, "/s").holders.remove(0);
     assert_eq!(
         (finding.severity, &finding.members),
         (Severity::Info, &vec![lease.path.clone()])
     );
-    assert!(finding.sentence.starts_with(&format!(
+    assert!(finding.statement.to_string().starts_with(&format!(
         "m0 has held a persistent lease since {:#}",
         lease.created
     )));
@@ -280,7 +297,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
     zk.kazoo("/s-__lock__", &[7]);
     let abandoned: Vec<_> = findings(&zk.revision())
         .into_iter()
-        .filter(|finding| finding.code == "possibly_abandoned")
+        .filter(|finding| finding.code() == FindingCode::PossiblyAbandoned)
         .collect();
     assert_eq!(
         abandoned
@@ -322,19 +339,19 @@ fn left_over_directories_are_counted_in_one_finding() {
 
     zk.kazoo("/locks/100", &[1, 2]);
     assert_eq!(
-        find(&zk.revision(), "left_over_directories"),
+        find(&zk.revision(), FindingCode::LeftOverDirectories),
         None,
         "they are too new"
     );
 
     zk.advance(2 * 86_400);
     let now = zk.revision();
-    let finding = expect_finding(&now, "left_over_directories");
+    let finding = expect_finding(&now, FindingCode::LeftOverDirectories);
     assert_eq!(
         (finding.severity, &finding.about),
         (Severity::Info, &FindingScope::Directory(at("/locks")))
     );
-    assert_contains(&finding.sentence, "55 empty directories");
+    assert_contains(&finding.statement.to_string(), "55 empty directories");
 
     for lock in 0..60 {
         zk.dir(&format!("/plain/{lock:03}"));
@@ -342,7 +359,7 @@ fn left_over_directories_are_counted_in_one_finding() {
 
     zk.advance(2 * 86_400);
     assert!(
-        find(&zk.revision(), "left_over_directories").is_some(),
+        find(&zk.revision(), FindingCode::LeftOverDirectories).is_some(),
         "directories that never had children are ignored"
     );
 }
@@ -356,13 +373,13 @@ fn stalled_queue_has_no_consumer() {
     let mut zk = TestTree::default();
     (0..3).for_each(|number| put(&mut zk, number));
     let now = after_seconds(zk.revision(), 290);
-    assert_eq!(find(&now, "no_consumer"), None);
+    assert_eq!(find(&now, FindingCode::NoConsumer), None);
 
     let now = after_seconds(now, 15);
-    let finding = expect_finding(&now, "no_consumer");
-    assert!(finding.sentence.contains("queue-0000000000"));
+    let finding = expect_finding(&now, FindingCode::NoConsumer);
+    assert!(finding.statement.to_string().contains("queue-0000000000"));
     assert_eq!(
-        expect_finding(&after_seconds(now, 1), "no_consumer"),
+        expect_finding(&after_seconds(now, 1), FindingCode::NoConsumer),
         finding,
         "the sentence does not change every second"
     );
@@ -371,7 +388,7 @@ fn stalled_queue_has_no_consumer() {
     zk.delete("/q/queue-0000000000");
     moving = with_tree(&moving, zk.tree.clone());
     assert_eq!(
-        find(&after_seconds(moving, 60), "no_consumer"),
+        find(&after_seconds(moving, 60), FindingCode::NoConsumer),
         None,
         "an item left a minute ago"
     );
@@ -383,7 +400,7 @@ fn first_item_that_stays_is_stuck() {
     (0..3).for_each(|number| put(&mut zk, number));
     let mut now = after_seconds(zk.revision(), 200);
     assert_eq!(
-        find(&after_seconds(now, 200), "stuck_head"),
+        find(&after_seconds(now, 200), FindingCode::StuckHead),
         None,
         "the other items stay too"
     );
@@ -394,8 +411,9 @@ fn first_item_that_stays_is_stuck() {
 
     let now = after_seconds(now, 110);
     assert!(
-        expect_finding(&now, "stuck_head")
-            .sentence
+        expect_finding(&now, FindingCode::StuckHead)
+            .statement
+            .to_string()
             .starts_with("queue-0000000000 has been the first item")
     );
 }
@@ -409,12 +427,12 @@ fn taken_first_item_is_not_stuck() {
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/q/entries/entry-100-0000000001");
     let now = after_seconds(with_tree(&now, zk.tree.clone()), 310);
-    assert_eq!(find(&now, "stuck_head"), None);
+    assert_eq!(find(&now, FindingCode::StuckHead), None);
 
     zk.delete("/q/taken/entry-100-0000000000");
     let now = with_tree(&now, zk.tree.clone());
     assert!(
-        find(&now, "stuck_head").is_some(),
+        find(&now, FindingCode::StuckHead).is_some(),
         "its consumer is gone, and it is still the first"
     );
 }
@@ -446,13 +464,13 @@ fn stalled_clickhouse_queue_has_advice() {
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/t/replicas/r/queue/queue-0000000001");
     let now = after_seconds(with_tree(&now, zk.tree.clone()), 350);
-    for code in ["no_consumer", "stuck_head"] {
+    for code in [FindingCode::NoConsumer, FindingCode::StuckHead] {
         let finding = expect_finding(&now, code);
         assert_eq!(finding.severity, Severity::Info);
-        assert_contains(&finding.sentence, "Use SYSTEM SYNC REPLICA");
+        assert_contains(&finding.statement.to_string(), "Use SYSTEM SYNC REPLICA");
         assert!(
-            !finding.sentence.contains("Start a consumer")
-                && !finding.sentence.contains("move it to the end")
+            !finding.statement.to_string().contains("Start a consumer")
+                && !finding.statement.to_string().contains("move it to the end")
         );
     }
 }
@@ -470,18 +488,18 @@ fn orphaned_mark_is_reported_when_it_stays() {
     // Curator's consumer deletes the item, and then its claim.
     zk.delete("/q/queue-0000000000");
     let deleted = with_tree(&now, zk.tree.clone());
-    assert_eq!(find(&after_seconds(now, 9), "taken_orphan"), None);
+    assert_eq!(find(&after_seconds(now, 9), FindingCode::TakenOrphan), None);
     assert_eq!(
         (
-            find(&deleted, "taken_orphan"),
-            find(&after_seconds(deleted, 4), "taken_orphan")
+            find(&deleted, FindingCode::TakenOrphan),
+            find(&after_seconds(deleted, 4), FindingCode::TakenOrphan)
         ),
         (None, None)
     );
 
     let later = after_seconds(zk.revision(), 5);
     assert_eq!(
-        expect_finding(&later, "taken_orphan").members,
+        expect_finding(&later, FindingCode::TakenOrphan).members,
         [at("/q-locks/queue-0000000000")]
     );
 
@@ -489,7 +507,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let claimed_again = with_tree(&later, zk.tree.clone());
     assert_eq!(
-        find(&claimed_again, "taken_orphan"),
+        find(&claimed_again, FindingCode::TakenOrphan),
         None,
         "it is a new claim"
     );
@@ -537,7 +555,8 @@ fn item_of_disconnected_consumer_is_reported() {
     assert!(
         finding_with(Some(true), "PING", 400)
             .unwrap()
-            .sentence
+            .statement
+            .to_string()
             .contains("nothing but pings")
     );
 
@@ -545,12 +564,12 @@ fn item_of_disconnected_consumer_is_reported() {
     assert!(
         disconnected
             .iter()
-            .all(|finding| finding.sentence.contains("no connection"))
+            .all(|finding| finding.statement.to_string().contains("no connection"))
     );
 
     assert_eq!(
-        disconnected.map(|finding| finding.code),
-        ["taken_idle", "taken_long"]
+        disconnected.map(|finding| finding.code()),
+        [FindingCode::TakenIdle, FindingCode::TakenLong]
     );
 }
 
@@ -561,17 +580,17 @@ fn growing_item_name_is_reported() {
     assert_eq!(findings(&zk.revision()), []);
 
     zk.create("/q/queue-00000000010000000002", 0, &framed(b"job"));
-    let finding = expect_finding(&zk.revision(), "growing_name");
-    assert!(finding.sentence.contains("CURATOR-56"));
+    let finding = expect_finding(&zk.revision(), FindingCode::GrowingName);
+    assert!(finding.statement.to_string().contains("CURATOR-56"));
     assert_eq!(
-        find(&zk.revision(), "foreign_child"),
+        find(&zk.revision(), FindingCode::ForeignChild),
         None,
         "it is reported once"
     );
 
     zk.delete("/q/queue-0000000000");
     assert_eq!(
-        expect_finding(&zk.revision(), "growing_name"),
+        expect_finding(&zk.revision(), FindingCode::GrowingName),
         finding,
         "even if no other item is left"
     );
@@ -583,14 +602,14 @@ fn semaphore_with_stalled_lease_is_wedged() {
     let recorded = Fixture::load("curator-5.7-semaphore-wedged");
     let now = after_seconds(recorded.revision, 115);
     assert_eq!(
-        find(&now, "wedged_semaphore"),
+        find(&now, FindingCode::WedgedSemaphore),
         None,
         "it may still be granted"
     );
 
     let now = after_seconds(now, 10);
     assert_eq!(
-        expect_finding(&now, "wedged_semaphore").severity,
+        expect_finding(&now, FindingCode::WedgedSemaphore).severity,
         Severity::Critical
     );
 
@@ -600,7 +619,10 @@ fn semaphore_with_stalled_lease_is_wedged() {
         "curator-5.7-semaphore-sharedcount",
     ] {
         assert_eq!(
-            find(&after_seconds(fixture(file), 130), "wedged_semaphore"),
+            find(
+                &after_seconds(fixture(file), 130),
+                FindingCode::WedgedSemaphore
+            ),
             None,
             "{file}"
         );
@@ -616,7 +638,7 @@ fn working_semaphore_is_not_wedged() {
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000002", guid(4)), 3);
 
     let now = after_seconds(zk.revision(), 200);
-    assert_eq!(find(&now, "wedged_semaphore"), None);
+    assert_eq!(find(&now, FindingCode::WedgedSemaphore), None);
 
     // A lease is returned, and the waiter gets it.
     zk.delete(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)));
@@ -637,7 +659,7 @@ fn counts_include_findings_of_all_codes() {
     zk.kazoo("/a", &[1, 1]);
     zk.kazoo("/b", &[2, 2]);
 
-    let list = views::findings(&zk.revision(), Some("none"), 9);
+    let list = views::findings(&zk.revision(), Some(FindingCode::ZxidWentBack), 9);
     assert_eq!(
         (list.total, list.rows.len(), list.counts[0].count),
         (0, 0, 2)
@@ -688,8 +710,9 @@ fn growing_queue_is_reported_with_time_until_full() {
     let mut now = zk.revision();
     now = after_seconds(now, 2);
     assert!(
-        !expect_finding(&now, "list_size")
-            .sentence
+        !expect_finding(&now, FindingCode::ListSize)
+            .statement
+            .to_string()
             .contains("At the current rate"),
         "the queue does not grow"
     );
@@ -703,7 +726,7 @@ fn growing_queue_is_reported_with_time_until_full() {
             .unwrap();
     }
 
-    let finding = expect_finding(&now, "list_size");
+    let finding = expect_finding(&now, FindingCode::ListSize);
     assert_eq!(
         (finding.severity, finding.about),
         (Severity::Warn, FindingScope::Queue(at("/q")))
@@ -711,9 +734,10 @@ fn growing_queue_is_reported_with_time_until_full() {
 
     assert!(
         finding
-            .sentence
+            .statement
+            .to_string()
             .ends_with("the limit is reached within an hour."),
         "{}",
-        finding.sentence
+        finding.statement
     );
 }

@@ -1,13 +1,15 @@
 //! Children of a lock's directory that its library did not create: findings, holders and allowed actions.
 
 use zooscope_model::{plan, views};
-use zooscope_protocol::{Action, Confidence, Finding, Plan, Refusal, Severity, Target};
+use zooscope_protocol::{
+    Action, Confidence, Finding, FindingCode, Plan, Refusal, Severity, Target,
+};
 
 use crate::layout_tree::LayoutTree;
 use crate::support::{assert_contains, lock_at};
 
 fn foreign(tree: &LayoutTree) -> Finding {
-    views::findings(&tree.0, Some("foreign_child"), 9)
+    views::findings(&tree.0, Some(FindingCode::ForeignChild), 9)
         .rows
         .remove(0)
 }
@@ -147,6 +149,6 @@ fn foreign_child_explains_known_library_behaviour() {
     ] {
         let finding = foreign(&LayoutTree::parse(&format!("{holder}\n/l/{child}")));
         assert_eq!(finding.severity, severity, "{child} beside {holder}");
-        assert_contains(&finding.sentence, text);
+        assert_contains(&finding.statement.to_string(), text);
     }
 }

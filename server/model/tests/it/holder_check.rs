@@ -6,7 +6,7 @@ use zooscope_model::{Revision, unchecked_locks};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::remedy::RemedyKind;
-use zooscope_protocol::{Action, RefusalCode, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{Action, FindingCode, RefusalCode, SessionId, Timestamp, ZnodePath};
 
 use crate::remedies::{evict, release, remedy};
 use crate::support::{
@@ -46,7 +46,10 @@ fn release_is_refused_when_holder_waits() {
         Some(RefusalCode::HolderWaits)
     );
     assert_eq!(evict(&now, 1).unwrap_err().code, RefusalCode::HolderWaits);
-    assert_eq!(expect_finding(&now, "holder_waits").members, [at(&first)]);
+    assert_eq!(
+        expect_finding(&now, FindingCode::HolderWaits).members,
+        [at(&first)]
+    );
     assert_eq!(findings(&now).len(), 1, "missing watches are not reported");
 
     let ours = declaration(
@@ -60,7 +63,7 @@ fn release_is_refused_when_holder_waits() {
         outcome(&declared, &first),
         Ok(vec!["holder_waits".to_owned()])
     );
-    assert_eq!(find(&declared, "holder_waits"), None);
+    assert_eq!(find(&declared, FindingCode::HolderWaits), None);
 }
 
 #[test]

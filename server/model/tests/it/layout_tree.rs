@@ -3,7 +3,7 @@
 use zooscope_model::{Revision, Tree, plan, views};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
-    Action, Confidence, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp,
+    Action, Confidence, FindingCode, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp,
 };
 
 use crate::support::{all_locks, at, live_revision, record};
@@ -65,11 +65,16 @@ impl LayoutTree {
             (lock.confidence, describe_members(&lock).as_str()),
             (confidence, members)
         );
-        assert!(views::lock_detection_reason(&self.0, &lock.path).ends_with('.'));
+        assert!(
+            views::lock_detection_reason(&self.0, &lock.path)
+                .unwrap()
+                .to_string()
+                .ends_with('.')
+        );
         assert_eq!(
             lock.findings
                 .iter()
-                .filter(|finding| finding.code == "foreign_child")
+                .filter(|finding| finding.code() == FindingCode::ForeignChild)
                 .count(),
             0
         );
@@ -118,7 +123,12 @@ impl LayoutTree {
             (queue.confidence, queue.depth as usize),
             (confidence, depth)
         );
-        assert!(views::queue_detection_reason(&self.0, &path_found).ends_with('.'));
+        assert!(
+            views::queue_detection_reason(&self.0, &path_found)
+                .unwrap()
+                .to_string()
+                .ends_with('.')
+        );
         assert_eq!(queue.findings, []);
 
         let items = views::items(&self.0, &path_found, 0, usize::MAX).unwrap();

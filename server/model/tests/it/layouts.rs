@@ -2,7 +2,7 @@
 
 use zooscope_model::views;
 use zooscope_protocol::Confidence::{Certain, Likely};
-use zooscope_protocol::{LockKind, MemberState};
+use zooscope_protocol::{FindingCode, LockKind, MemberState};
 
 use crate::layout_tree::LayoutTree;
 use crate::support::{all_locks, assert_nothing_found, at};
@@ -27,8 +27,8 @@ fn ended_kazoo_lease_has_no_holder() {
 
     let ended = lease("1970-01-01T00:00:01");
     assert_eq!(
-        (ended.kind, ended.findings[0].code.as_str()),
-        (LockKind::Lease, "lease_ended")
+        (ended.kind, ended.findings[0].code()),
+        (LockKind::Lease, FindingCode::LeaseEnded)
     );
     assert_eq!(
         (ended.held_by, ended.holders[0].state, ended.held_since),
@@ -38,8 +38,8 @@ fn ended_kazoo_lease_has_no_holder() {
 
     let runs = lease("1970-01-01T00:00:02");
     assert_eq!(
-        (runs.findings[0].code.as_str(), runs.held_by),
-        ("lease_runs", 1)
+        (runs.findings[0].code(), runs.held_by),
+        (FindingCode::LeaseRuns, 1)
     );
     assert_eq!(runs.holders[0].state, MemberState::Holding);
     let root = r#"/lease_holder = {"version": 1, "holder": "h", "end": "1970-01-01T00:00:02"}"#;

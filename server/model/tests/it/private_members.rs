@@ -1,7 +1,9 @@
 //! Locks and queues whose members have no stat and no data, because the console may not read them.
 
 use zooscope_model::{Record, Revision, Tree};
-use zooscope_protocol::{Action, Lock, Member, RefusalCode, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Action, FindingCode, Lock, Member, RefusalCode, Severity, Timestamp, ZnodePath,
+};
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
@@ -54,12 +56,12 @@ fn contenders(lock: &Lock) -> (Vec<&str>, Vec<&str>) {
     (holders, waiters)
 }
 
-fn warnings(revision: &Revision) -> Vec<(String, Option<ZnodePath>)> {
+fn warnings(revision: &Revision) -> Vec<(FindingCode, Option<ZnodePath>)> {
     let serious = findings(revision)
         .into_iter()
         .filter(|finding| finding.severity >= Severity::Warn);
     serious
-        .map(|finding| (finding.code, finding.about.path().cloned()))
+        .map(|finding| (finding.code(), finding.about.path().cloned()))
         .collect()
 }
 

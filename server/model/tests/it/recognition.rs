@@ -3,7 +3,7 @@
 use zooscope_model::views;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{
-    Confidence, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath,
+    Confidence, FindingCode, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -213,7 +213,7 @@ fn kazoo_lock_without_session_is_reported() {
     );
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.holders[0].session, None);
-    assert_eq!(lock.findings[0].code, "persistent_contender");
+    assert_eq!(lock.findings[0].code(), FindingCode::PersistentContender);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn kazoo_self_wait_is_not_a_deadlock() {
         "kazoo.Lock",
     );
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
-    assert_eq!(lock.findings[0].code, "self_wait");
+    assert_eq!(lock.findings[0].code(), FindingCode::SelfWait);
     assert_eq!(views::deadlocks(&recorded.revision), []);
 }
 
@@ -607,8 +607,8 @@ fn kazoo_lease_shows_holder_and_end() {
     assert_eq!(lock.holders[0].session, None);
 
     let runs = &lock.findings[0];
-    assert_eq!(runs.code, "lease_runs");
-    assert_contains(&runs.sentence, "2026-11-23 22:04:55 UTC");
+    assert_eq!(runs.code(), FindingCode::LeaseRuns);
+    assert_contains(&runs.statement.to_string(), "2026-11-23 22:04:55 UTC");
 }
 
 #[test]

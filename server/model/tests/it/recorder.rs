@@ -12,7 +12,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Content, Finding, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
+    Content, Finding, FindingFact, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -295,13 +295,11 @@ fn lock_recognised_by_watches_is_recorded() {
 fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
         let scope = FindingScope::Queue(at(queue));
-        Finding::new(
-            "no_consumer",
-            Severity::Warn,
-            scope,
-            "Nobody takes it.".to_owned(),
-            Vec::new(),
-        )
+        let fact = FindingFact::TakenOrphan {
+            count: 1,
+            example: at(queue).into(),
+        };
+        Finding::new(fact, Severity::Warn, scope, Vec::new())
     };
 
     let queue = |path: &str| Queue {

@@ -7,8 +7,8 @@ use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{
-    Action, ClientInfo, Confidence, LockKind, MemberState, Plan, Refusal, RefusalCode, SessionId,
-    Step, Timestamp, ZnodePath,
+    Action, ClientInfo, Confidence, FindingCode, LockKind, MemberState, Plan, Refusal, RefusalCode,
+    SessionId, Step, Timestamp, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -638,7 +638,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     );
 
     let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
-    let found = views::findings(&stuck, Some("watches_later"), 9).rows;
+    let found = views::findings(&stuck, Some(FindingCode::WatchesLater), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
 
     let (_, cures) = views::remedies(&stuck, &at("/l"));

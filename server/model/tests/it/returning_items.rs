@@ -2,14 +2,16 @@
 
 use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
-use zooscope_protocol::{Action, Plan, RefusalCode, Severity, Step, Target, Timestamp};
+use zooscope_protocol::{
+    Action, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
+};
 
 use crate::support::{
     after_seconds, assert_contains, at, expect_finding, find, findings, framed, item, try_plan,
 };
 use crate::test_tree::TestTree;
 
-const CODE: &str = "poison_loop";
+const CODE: FindingCode = FindingCode::PoisonLoop;
 
 /// A Curator queue with one item, whose consumer fails once a second.
 struct FailingQueue {
@@ -65,7 +67,7 @@ fn requeued_item_is_reported_after_five_returns() {
         (finding.severity, &finding.members),
         (Severity::Warn, &vec![at(&queue.path())])
     );
-    assert_contains(&finding.sentence, "likely");
+    assert_contains(&finding.statement.to_string(), "likely");
 
     assert_eq!(
         find(&after_seconds(queue.now, 700), CODE),
@@ -163,7 +165,7 @@ fn repeatedly_returned_entry_is_reported() {
     let finding = expect_finding(&now, CODE);
     assert_eq!(finding.severity, Severity::Warn);
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
-    assert_contains(&finding.sentence, "at least 5 times");
+    assert_contains(&finding.statement.to_string(), "at least 5 times");
 
     // An action on it waits until it is free. One on another taken item is refused.
     zk.ephemeral(claim, 7);
@@ -297,7 +299,7 @@ fn long_taken_item_is_reported_with_consumer() {
     let now = after_seconds(zk.revision(), 299);
     assert_eq!(findings(&now), []);
 
-    let finding = expect_finding(&after_seconds(now, 1), "taken_long");
+    let finding = expect_finding(&after_seconds(now, 1), FindingCode::TakenLong);
     assert_eq!(finding.severity, Severity::Warn);
     for part in [
         "entry-100-0000000029",
@@ -305,9 +307,9 @@ fn long_taken_item_is_reported_with_consumer() {
         &format!("{since:#}"),
     ] {
         assert!(
-            finding.sentence.contains(part),
+            finding.statement.to_string().contains(part),
             "{part}: {}",
-            finding.sentence
+            finding.statement
         );
     }
 }

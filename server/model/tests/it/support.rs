@@ -10,8 +10,8 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{
-    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan, Queue,
-    RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
+    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, FindingCode, Item, Lock,
+    Plan, Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
 };
 
 /// Paths with the sessions that watch them.
@@ -174,13 +174,13 @@ pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
 }
 
 /// The only finding of a code, if there is one.
-pub(crate) fn find(revision: &Revision, code: &str) -> Option<Finding> {
+pub(crate) fn find(revision: &Revision, code: FindingCode) -> Option<Finding> {
     let mut found = views::findings(revision, Some(code), usize::MAX).rows;
     assert!(found.len() < 2, "{found:?}");
     found.pop()
 }
 
-pub(crate) fn expect_finding(revision: &Revision, code: &str) -> Finding {
+pub(crate) fn expect_finding(revision: &Revision, code: FindingCode) -> Finding {
     find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
 }
 

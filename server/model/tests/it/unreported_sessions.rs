@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zooscope_model::{Record, Revision, SessionReport, views};
 use zooscope_protocol::remedy::RemedyKind;
-use zooscope_protocol::{ClientInfo, RefusalCode, SessionId, Stat, Timestamp, Zxid};
+use zooscope_protocol::{ClientInfo, FindingCode, RefusalCode, SessionId, Stat, Timestamp, Zxid};
 
 use crate::remedies::{evict, release, remedy};
 use crate::support::{
@@ -52,7 +52,10 @@ fn only_reported_waiters_never_wake() {
     let (zk, [_, _, third]) = contenders();
     let now = with_limited_reports(&zk.revision(), "/l", &[], 2, None);
     assert_eq!(findings(&now).len(), 1);
-    assert_eq!(expect_finding(&now, "never_wakes").members, [at(&third)]);
+    assert_eq!(
+        expect_finding(&now, FindingCode::NeverWakes).members,
+        [at(&third)]
+    );
 }
 
 #[test]
@@ -66,7 +69,7 @@ fn report_older_than_waiter_is_no_evidence() {
             3,
             Some(stat(&zk, path).czxid),
         );
-        find(&now, "never_wakes").is_some()
+        find(&now, FindingCode::NeverWakes).is_some()
     };
     assert_eq!((after(&second), after(&third)), (false, true));
 }
@@ -78,7 +81,7 @@ fn lagging_server_does_not_prove_a_lost_predecessor() {
     zk.delete(&second);
     let after = |zxid| {
         let now = with_limited_reports(&zk.revision(), "/l", &[(&second, &[3])], 3, Some(zxid));
-        find(&now, "predecessor_gone").is_some()
+        find(&now, FindingCode::PredecessorGone).is_some()
     };
     assert_eq!((after(before), after(stat(&zk, "/l").pzxid)), (false, true));
 }
@@ -145,7 +148,7 @@ fn owner_of_unreadable_waiter_is_not_a_phantom() {
         },
     );
     let now = with_same_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
-    assert_eq!(find(&now, "phantom_waiter"), None);
+    assert_eq!(find(&now, FindingCode::PhantomWaiter), None);
 }
 
 #[test]
@@ -180,7 +183,7 @@ fn old_report_does_not_prove_a_disconnect() {
         };
         let report = client_report(Timestamp(created.0 + reported_ms), 1, client);
         let now = now.with_session_report(Arc::new(report), Timestamp(created.0 + now_ms));
-        let is_found = find(&now, "holder_disconnected").is_some();
+        let is_found = find(&now, FindingCode::HolderDisconnected).is_some();
         assert_eq!(
             remedy(&now, &at("/l"), RemedyKind::Stop)
                 .why

@@ -6,7 +6,9 @@ use zooscope_model::views::deadlocks;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
-use zooscope_protocol::{FindingScope, LockKind, MemberState, SessionId, Severity, ZnodePath};
+use zooscope_protocol::{
+    FindingCode, FindingScope, LockKind, MemberState, SessionId, Severity, ZnodePath,
+};
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{after_seconds, assert_contains, at, client_report, lock_at};
@@ -201,21 +203,24 @@ fn readers_waiting_to_write_are_deadlocked() {
 
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
-    let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9)
+    let finding = views::findings(&after_seconds(now, 1), Some(FindingCode::Deadlock), 9)
         .rows
         .remove(0);
     assert_contains(
-        &finding.sentence,
+        &finding.statement.to_string(),
         "does not resolve this; end the process of one of the sessions",
     );
 
     let mut released = zk.clone();
     released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
-    let stuck = views::findings(&released.revision(), Some("self_wait"), 9)
+    let stuck = views::findings(&released.revision(), Some(FindingCode::SelfWait), 9)
         .rows
         .remove(0);
-    assert_contains(&stuck.sentence, "behind _c_0000000a");
-    assert_contains(&stuck.sentence, "of session 0x0000000000000001");
+    assert_contains(&stuck.statement.to_string(), "behind _c_0000000a");
+    assert_contains(
+        &stuck.statement.to_string(),
+        "of session 0x0000000000000001",
+    );
 
     zk.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
     zk.delete(&format!("/l/_c_{}-__WRIT__0000000010", guid(10)));
@@ -272,7 +277,10 @@ fn old_deadlock_is_confirmed_at_once() {
     let first = zk.revision();
     let [deadlock] = deadlocks(&first).try_into().unwrap();
     assert_eq!((deadlock.confirmed, deadlock.since), (true, since));
-    assert_eq!(views::findings(&first, Some("deadlock"), 9).total, 1);
+    assert_eq!(
+        views::findings(&first, Some(FindingCode::Deadlock), 9).total,
+        1
+    );
 }
 
 #[test]
@@ -303,7 +311,7 @@ fn pending_lease_waits_since_it_queued() {
     );
     assert_eq!(views::waits(&now).edges[0].since, queued);
 
-    let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9)
+    let finding = views::findings(&after_seconds(now, 1), Some(FindingCode::WaitingLong), 9)
         .rows
         .remove(0);
     assert_eq!(finding.severity, Severity::Critical);
@@ -324,7 +332,7 @@ fn curator_reader_holds_beside_its_own_writer() {
             lock.waiter_count,
             lock.findings
                 .into_iter()
-                .map(|finding| (finding.code, finding.severity))
+                .map(|finding| (finding.code(), finding.severity))
                 .collect(),
         )
     };
@@ -340,7 +348,7 @@ fn deadlock_is_reported_with_victim() {
     assert_eq!(sessions_of(&deadlock), [1, 2]);
     assert_eq!((deadlock.confirmed, deadlock.since), (false, zk.now()));
     assert_eq!(
-        views::findings(&first, Some("deadlock"), 9).total,
+        views::findings(&first, Some(FindingCode::Deadlock), 9).total,
         0,
         "it is not confirmed"
     );
@@ -349,17 +357,25 @@ fn deadlock_is_reported_with_victim() {
     let [deadlock] = deadlocks(&second).try_into().unwrap();
     assert!(deadlock.confirmed, "nothing changed for a second");
 
-    let findings = views::findings(&second, Some("deadlock"), 9);
+    let findings = views::findings(&second, Some(FindingCode::Deadlock), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
     assert_eq!(
         findings.rows[0].about,
         FindingScope::Sessions(vec![SessionId(1), SessionId(2)])
     );
-    assert_contains(&findings.rows[0].sentence, "holds /l/a and waits for /l/b");
+    assert_contains(
+        &findings.rows[0].statement.to_string(),
+        "holds /l/a and waits for /l/b",
+    );
 
     let victim = deadlock.victim.unwrap();
     assert!(findings.rows[0].members.contains(&victim.member));
-    assert!(findings.rows[0].sentence.contains(&victim.sentence));
+    assert!(
+        findings.rows[0]
+            .statement
+            .to_string()
+            .contains(&victim.advice.to_string())
+    );
 }
 
 #[test]
@@ -391,9 +407,12 @@ fn victim_blocks_the_fewest_waiters() {
     assert_eq!(victim.lock, at("/l/b"));
 
     assert!(
-        victim.sentence.starts_with("Release /l/b, held by"),
+        victim
+            .advice
+            .to_string()
+            .starts_with("Release /l/b, held by"),
         "{}",
-        victim.sentence
+        victim.advice
     );
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{SessionId, Severity};
+use zooscope_protocol::{FindingCode, SessionId, Severity};
 
 use crate::support::{
     Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings,
@@ -22,7 +22,10 @@ fn waiter_without_watch_never_wakes() {
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
 
     let silent: Watches<'_> = &[(&first, &[2])];
-    let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
+    let finding = expect_finding(
+        &with_same_reports(&now, "/l", silent),
+        FindingCode::NeverWakes,
+    );
     assert_eq!(
         (finding.severity, finding.members),
         (Severity::Critical, vec![at(&zk.nth_child("/l", 2))])
@@ -57,7 +60,10 @@ fn declared_lock_has_no_silent_waiters() {
     let declared = now.with_declarations(declarations([ours]), now.at);
     let silent = zk.nth_child("/l", 0);
     let silent: Watches<'_> = &[(&silent, &[2])];
-    expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
+    expect_finding(
+        &with_same_reports(&now, "/l", silent),
+        FindingCode::NeverWakes,
+    );
     assert_eq!(findings(&with_same_reports(&declared, "/l", silent)), []);
 }
 
@@ -69,8 +75,9 @@ fn waiter_of_deleted_predecessor_is_reported() {
     let now = with_same_reports(&zk.revision(), "/l", &[(&deleted, &[2])]);
 
     assert!(
-        expect_finding(&now, "predecessor_gone")
-            .sentence
+        expect_finding(&now, FindingCode::PredecessorGone)
+            .statement
+            .to_string()
             .contains(&hex(4_711))
     );
 }
@@ -98,8 +105,9 @@ fn reader_that_watches_later_writer_is_reported() {
 
     let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
     assert!(
-        expect_finding(&stuck, "watches_later")
-            .sentence
+        expect_finding(&stuck, FindingCode::WatchesLater)
+            .statement
+            .to_string()
             .contains("kazoo before 2.9")
     );
 }
@@ -111,15 +119,23 @@ fn watching_session_without_znode_is_reported() {
     let now = zk.revision();
     let first = zk.nth_child("/l", 0);
     let watched: Watches<'_> = &[(&first, &[2, 9])];
-    let finding = expect_finding(&with_same_reports(&now, "/l", watched), "phantom_waiter");
-    assert!(finding.sentence.contains(&SessionId(9).to_string()));
+    let finding = expect_finding(
+        &with_same_reports(&now, "/l", watched),
+        FindingCode::PhantomWaiter,
+    );
+    assert!(
+        finding
+            .statement
+            .to_string()
+            .contains(&SessionId(9).to_string())
+    );
     assert_eq!(finding.severity, Severity::Info);
     assert_contains(
-        &finding.sentence,
+        &finding.statement.to_string(),
         "Most likely it stopped waiting after a timeout",
     );
     let once = with_reports(&now, "/l", [&[(&first, &[2])], watched]);
-    assert_eq!(find(&once, "phantom_waiter"), None);
+    assert_eq!(find(&once, FindingCode::PhantomWaiter), None);
 }
 
 #[test]
@@ -133,11 +149,17 @@ fn many_watches_of_one_znode_are_reported() {
     let herd = |count: usize| {
         find(
             &with_same_reports(&now, "/l", &[(&first, &sessions[1..=count])]),
-            "herd",
+            FindingCode::Herd,
         )
     };
     assert_eq!(herd(10), None);
-    assert!(herd(30).unwrap().sentence.starts_with("30 sessions watch "));
+    assert!(
+        herd(30)
+            .unwrap()
+            .statement
+            .to_string()
+            .starts_with("30 sessions watch ")
+    );
 }
 
 #[test]
@@ -193,12 +215,12 @@ fn repeated_report_counts_once() {
     let once = now
         .with_session_report(first.clone(), first.at)
         .with_session_report(first.clone(), first.at);
-    assert_eq!(find(&once, "never_wakes"), None);
+    assert_eq!(find(&once, FindingCode::NeverWakes), None);
 
     let both = once.with_session_report(second.clone(), second.at);
     let repeated = both.with_session_report(second.clone(), second.at);
-    let finding = expect_finding(&repeated, "never_wakes");
-    assert_eq!(finding, expect_finding(&both, "never_wakes"));
+    let finding = expect_finding(&repeated, FindingCode::NeverWakes);
+    assert_eq!(finding, expect_finding(&both, FindingCode::NeverWakes));
     assert_eq!(finding.severity, Severity::Critical);
 }
 
@@ -254,8 +276,9 @@ fn observers_of_elections_are_not_phantoms() {
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
 
     assert!(
-        expect_finding(&now, "phantom_waiter")
-            .sentence
+        expect_finding(&now, FindingCode::PhantomWaiter)
+            .statement
+            .to_string()
             .contains(&SessionId(8).to_string()),
         "nobody queues behind a lease"
     );

@@ -10,6 +10,7 @@ use crate::{SessionId, ZnodePath};
 
 mod audit;
 mod effect;
+mod finding;
 mod guard;
 mod plan_refusal;
 mod refusal;
@@ -18,6 +19,7 @@ mod warning;
 const ROOT: &str = "/shop";
 const CLIENT_NAME: &str = "ledger-04";
 const DATA: &str = "order 4711";
+const DATA_TIME: &str = "2026-12-26 02:00:00 UTC";
 
 /// A path below `/shop`, such as `path("locks/pay")`.
 fn path(relative: &str) -> FactPath {
@@ -99,13 +101,14 @@ fn assert_redacted<F: Fact>(statement: &Statement<F>) {
 
     let expected = statement.to_string();
     let expected = expected.replace(CLIENT_NAME, "(masked)");
+    let expected = expected.replace(DATA_TIME, "(masked)");
     assert_eq!(masked.to_string(), expected.replace(DATA, "(masked)"));
 
     let mut hidden = statement.clone();
     hidden.redact(&Everything::Hidden);
 
     let json = serde_json::to_string(&hidden).unwrap();
-    for secret in [ROOT, CLIENT_NAME, DATA] {
+    for secret in [ROOT, CLIENT_NAME, DATA, DATA_TIME] {
         assert!(!json.contains(secret), "{json}");
     }
 }

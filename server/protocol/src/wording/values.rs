@@ -116,6 +116,14 @@ impl Client {
             (None, None) => self.znode.name().to_owned(),
         }
     }
+
+    /// For the middle of a sentence.
+    pub(super) fn text_in_sentence(&self) -> String {
+        match (&self.name, self.session) {
+            (None, Some(session)) => format!("session {session}"),
+            _ => self.text(),
+        }
+    }
 }
 
 impl Redact for Client {

@@ -1,0 +1,259 @@
+//! The fact of each finding, and the advice for a deadlock.
+
+use crate::fact::{Client, Excerpt, FactPath, Verbatim, fact};
+use crate::{SessionId, Timestamp, Zxid};
+
+// The variants are in alphabetical order, because lists of findings are sorted by their codes.
+fact!(
+    #[code(FindingCode)]
+    /// A problem with its evidence. It has start times and rounded numbers, so that it does not change every second.
+    pub enum FindingFact {
+        /// Sessions wait for each other.
+        Deadlock {
+            session_count: u32,
+            since: Timestamp,
+            /// The first eight sessions of the cycle.
+            cycle: Vec<DeadlockWait>,
+            advice: DeadlockAdvice,
+        },
+        /// A lock or queue has a child that its clients did not create.
+        ForeignChild {
+            /// `null` if none was among the sampled children.
+            example: Option<FactPath>,
+            is_only: bool,
+            expected_creator: Creator,
+            effect: ForeignChildEffect,
+        },
+        /// Curator has appended another sequence number to the name of an item (CURATOR-56).
+        GrowingName { item: FactPath },
+        /// A lock with waiters has had one holder for longer than the threshold.
+        HeldLong {
+            holder: Client,
+            /// When the holder acquired the lock, or when it queued.
+            since: Timestamp,
+            /// Whether the console saw the acquisition. ZooKeeper stores only when a contender queued.
+            is_exact: bool,
+            may_be_election: bool,
+        },
+        /// Many sessions watch one znode of a lock.
+        Herd { znode: FactPath, session_count: u32 },
+        /// The holder of a lock with waiters has no connection.
+        HolderDisconnected {
+            holder: Client,
+            expires: Option<Timestamp>,
+        },
+        /// The apparent holder watches another contender, so the lock has another recipe.
+        HolderWaits { holder: Client },
+        /// One `Lock` object of kazoo has created two contenders (kazoo#732).
+        LeakedContender {
+            session: SessionId,
+            first: FactPath,
+            second: FactPath,
+            /// Whether the first one holds the lock.
+            is_holding: bool,
+        },
+        /// A lease with a fixed end has ended.
+        LeaseEnded { end: Excerpt },
+        /// A lease with a fixed end is valid.
+        LeaseRuns { end: Excerpt },
+        /// A directory has many empty directories of unused locks.
+        LeftOverDirectories {
+            count: u32,
+            example: FactPath,
+            created: Timestamp,
+        },
+        /// The list of a directory's children approaches the reply limit of Java clients.
+        ListSize {
+            /// The size in percent of the limit: 70, 80, 90, or 100 for everything above the limit.
+            percent: u32,
+            /// How soon a growing queue reaches the limit.
+            full_within: Option<Period>,
+        },
+        /// A waiter has no watch.
+        NeverWakes { waiter: Client, znode: FactPath },
+        /// No item has left a queue for longer than the threshold.
+        NoConsumer {
+            since: Timestamp,
+            first_item: FactPath,
+            created: Timestamp,
+            /// Why the queue should be left alone, if it belongs to another system.
+            protection: Option<Verbatim>,
+        },
+        /// A contender remains when its client dies.
+        PersistentContender { znode: FactPath },
+        /// A session watches a contender, but has no znode in the lock.
+        PhantomWaiter {
+            session: SessionId,
+            watched: FactPath,
+        },
+        /// Consumers take and return one item again and again.
+        PoisonLoop {
+            item: FactPath,
+            /// Rounded down to 1, 2, 5, 10, 20, 50 and so on.
+            min_retries: u32,
+            since: Timestamp,
+            evidence: RetryEvidence,
+        },
+        /// A persistent lease of a semaphore is old.
+        PossiblyAbandoned {
+            lease: FactPath,
+            holder_name: Option<Excerpt>,
+            since: Timestamp,
+        },
+        /// A waiter watches a deleted znode.
+        PredecessorGone {
+            waiter: Client,
+            znode: FactPath,
+            watched: FactPath,
+        },
+        /// A session holds a lock and waits for it.
+        SelfWait {
+            session: SessionId,
+            waiter: FactPath,
+            /// The contender of another session that is right before the waiter.
+            predecessor: Option<OwnedZnode>,
+        },
+        /// The sequence numbers of a directory are nearly or completely used up.
+        SequenceEnd { next: u32, last: u32 },
+        /// The first item of a queue stays while later ones leave.
+        StuckHead {
+            item: FactPath,
+            since: Timestamp,
+            /// Why the queue should be left alone, if it belongs to another system.
+            protection: Option<Verbatim>,
+        },
+        /// The consumer that has taken an item has no connection.
+        TakenIdle { claim: ItemClaim },
+        /// An item has been taken for longer than the threshold.
+        TakenLong { claim: ItemClaim },
+        /// Consumers have claims on items that do not exist.
+        TakenOrphan { count: u32, example: FactPath },
+        /// The first waiter of a lock has waited for longer than the threshold.
+        WaitingLong {
+            waiter: Client,
+            since: Timestamp,
+            may_be_election: bool,
+        },
+        /// A waiter watches a contender behind it, as kazoo's readers did before 2.9.
+        WatchesLater {
+            waiter: Client,
+            znode: FactPath,
+            watched: FactPath,
+            /// Whether the action `cure` can delete the watched znode.
+            has_cure: bool,
+        },
+        /// A Curator semaphore grants no more leases.
+        WedgedSemaphore { lease: FactPath, since: Timestamp },
+        /// ZooKeeper has an earlier state than before.
+        ZxidWentBack { at: Timestamp, from: Zxid, to: Zxid },
+    }
+);
+
+fact!(
+    #[code(DeadlockAdviceCode)]
+    /// How to resolve a deadlock.
+    pub enum DeadlockAdvice {
+        /// Release the lock whose holder has the fewest waiters.
+        ReleaseLock {
+            lock: FactPath,
+            holder: Client,
+            next_holder: Option<Client>,
+        },
+        /// No single release resolves it.
+        EndProcess,
+    }
+);
+
+fact!(
+    /// One session in the cycle of a deadlock.
+    pub struct DeadlockWait {
+        pub client: Client,
+        pub holds: FactPath,
+        pub waits_for: FactPath,
+    }
+);
+
+fact!(
+    /// An ephemeral znode.
+    pub struct OwnedZnode {
+        pub znode: FactPath,
+        pub session: SessionId,
+    }
+);
+
+fact!(
+    /// The role of the clients that create the members of a directory.
+    #[derive(Copy)]
+    pub enum Creator {
+        Contender,
+        Producer,
+    }
+);
+
+fact!(
+    /// How the library of a lock or queue treats a child that it did not create.
+    pub enum ForeignChildEffect {
+        /// It sorts first, so the library takes it for the holder.
+        BlocksLock {
+            library: Verbatim,
+        },
+        SortsLast,
+        FailsGoLock,
+        FailsLeaderElectionSupport,
+        IgnoredByKazoo,
+        CountsAsLease,
+        TakenAsItem,
+        IgnoredByConsumers,
+        /// It does not match the declared recipe.
+        NotDeclared,
+        Unknown,
+    }
+);
+
+fact!(
+    /// The upper bound of an estimate.
+    #[derive(Copy)]
+    pub enum Period {
+        Hour,
+        Day,
+        Week,
+    }
+);
+
+fact!(
+    /// Why an item is considered to be retried.
+    #[derive(Copy)]
+    pub enum RetryEvidence {
+        /// The same znode was claimed again.
+        Claims,
+        /// An item with the same data was added right after it had left.
+        SameDataAtOnce,
+        /// An item with the same data was added some time after it had left.
+        SameDataLater,
+    }
+);
+
+fact!(
+    /// A consumer's claim on an item.
+    pub struct ItemClaim {
+        pub item: FactPath,
+        pub since: Timestamp,
+        /// `null` if the claim is persistent, or its owner is unknown.
+        pub session: Option<SessionId>,
+        /// The address of the consumer, if a server reported it.
+        pub address: Option<Verbatim>,
+        pub activity: ConsumerActivity,
+    }
+);
+
+fact!(
+    /// The state of a consumer's session, as the servers report it.
+    #[derive(Copy)]
+    pub enum ConsumerActivity {
+        Disconnected,
+        /// Its last request was a ping.
+        Idle,
+        /// It sends requests, or no server has reported it.
+        Unknown,
+    }
+);

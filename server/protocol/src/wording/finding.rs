@@ -1,0 +1,570 @@
+//! The sentences of findings, of the advice for deadlocks, and of detection reasons.
+
+use super::Wording;
+use crate::fact::{Client, Excerpt, FactPath, Verbatim};
+use crate::finding::{
+    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingFact, ForeignChildEffect,
+    ItemClaim, OwnedZnode, Period, RetryEvidence,
+};
+use crate::recipe::DetectionReason;
+use crate::{SessionId, Timestamp, Zxid};
+
+impl Wording for FindingFact {
+    fn sentence(&self) -> String {
+        match self {
+            Self::Deadlock {
+                session_count,
+                since,
+                cycle,
+                advice,
+            } => deadlock(*session_count, *since, cycle, advice),
+            Self::ForeignChild {
+                example,
+                is_only,
+                expected_creator,
+                effect,
+            } => foreign_child(example.as_ref(), *is_only, *expected_creator, effect),
+            Self::GrowingName { item } => growing_name(item),
+            Self::HeldLong {
+                holder,
+                since,
+                is_exact,
+                may_be_election,
+            } => held_long(holder, *since, *is_exact) + election_remark(*may_be_election),
+            Self::Herd {
+                znode,
+                session_count,
+            } => herd(znode, *session_count),
+            Self::HolderDisconnected { holder, expires } => holder_disconnected(holder, *expires),
+            Self::HolderWaits { holder } => holder_waits(holder),
+            Self::LeakedContender {
+                session,
+                first,
+                second,
+                is_holding,
+            } => leaked_contender(*session, first, second, *is_holding),
+            Self::LeaseEnded { end } => lease_ended(end),
+            Self::LeaseRuns { end } => lease_runs(end),
+            Self::LeftOverDirectories {
+                count,
+                example,
+                created,
+            } => left_over_directories(*count, example, *created),
+            Self::ListSize {
+                percent,
+                full_within,
+            } => list_size(*percent, *full_within),
+            Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
+            Self::NoConsumer {
+                since,
+                first_item,
+                created,
+                protection,
+            } => no_consumer(*since, first_item, *created, protection.as_ref()),
+            Self::PersistentContender { znode } => persistent_contender(znode),
+            Self::PhantomWaiter { session, watched } => phantom_waiter(*session, watched),
+            Self::PoisonLoop {
+                item,
+                min_retries,
+                since,
+                evidence,
+            } => poison_loop(item, *min_retries, *since, *evidence),
+            Self::PossiblyAbandoned {
+                lease,
+                holder_name,
+                since,
+            } => possibly_abandoned(lease, holder_name.as_ref(), *since),
+            Self::PredecessorGone {
+                waiter,
+                znode,
+                watched,
+            } => predecessor_gone(waiter, znode, watched),
+            Self::SelfWait {
+                session,
+                waiter,
+                predecessor,
+            } => self_wait(*session, waiter, predecessor.as_ref()),
+            Self::SequenceEnd { next, last } => sequence_end(*next, *last),
+            Self::StuckHead {
+                item,
+                since,
+                protection,
+            } => stuck_head(item, *since, protection.as_ref()),
+            Self::TakenIdle { claim } | Self::TakenLong { claim } => taken_item(claim),
+            Self::TakenOrphan { count, example } => taken_orphan(*count, example),
+            Self::WaitingLong {
+                waiter,
+                since,
+                may_be_election,
+            } => waiting_long(waiter, *since) + election_remark(*may_be_election),
+            Self::WatchesLater {
+                waiter,
+                znode,
+                watched,
+                has_cure,
+            } => watches_later(waiter, znode, watched, *has_cure),
+            Self::WedgedSemaphore { lease, since } => wedged_semaphore(lease, *since),
+            Self::ZxidWentBack { at, from, to } => zxid_went_back(*at, *from, *to),
+        }
+    }
+}
+
+impl Wording for DeadlockAdvice {
+    fn sentence(&self) -> String {
+        match self {
+            Self::ReleaseLock {
+                lock,
+                holder,
+                next_holder,
+            } => {
+                let next = next_holder.as_ref().map_or_else(String::new, |next| {
+                    format!(" {} gets it next.", next.text())
+                });
+
+                format!(
+                    "Release {}, held by {}.{next} Releasing this one affects the fewest waiters.",
+                    lock.text(),
+                    holder.text_in_sentence()
+                )
+            }
+            Self::EndProcess => {
+                "Releasing a single lock does not resolve this; end the process of one of the sessions."
+                    .to_owned()
+            }
+        }
+    }
+}
+
+impl Wording for DetectionReason {
+    fn sentence(&self) -> String {
+        match self {
+            Self::Layout { libraries, layout } => {
+                let libraries: Vec<&str> = libraries.iter().map(Verbatim::text).collect();
+                format!(
+                    "It has the layout of {}: {}",
+                    libraries.join(" or "),
+                    layout.text()
+                )
+            }
+            Self::Declared {
+                recipe,
+                path,
+                members,
+            } => format!(
+                "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
+                recipe.text(),
+                path.text(),
+                members.text()
+            ),
+        }
+    }
+}
+
+// Locks.
+
+fn deadlock(
+    session_count: u32,
+    since: Timestamp,
+    cycle: &[DeadlockWait],
+    advice: &DeadlockAdvice,
+) -> String {
+    let describe = |wait: &DeadlockWait| {
+        format!(
+            "{} holds {} and waits for {}",
+            wait.client.text_in_sentence(),
+            wait.holds.text(),
+            wait.waits_for.text()
+        )
+    };
+
+    let mut waits: Vec<String> = cycle.iter().map(describe).collect();
+    if waits.len() < session_count as usize {
+        waits.push(format!("and so on; {session_count} sessions in total"));
+    }
+
+    format!(
+        "{session_count} sessions have been waiting for each other since {since:#}, and none of them can continue: {}. {}",
+        waits.join("; "),
+        advice.sentence()
+    )
+}
+
+fn held_long(holder: &Client, since: Timestamp, is_exact: bool) -> String {
+    let holder = holder.text();
+    if is_exact {
+        format!("{holder} has held this lock since {since:#}. Other clients are waiting.")
+    } else {
+        format!(
+            "{holder} holds this lock and has been in its queue since {since:#}. Other clients are waiting."
+        )
+    }
+}
+
+fn waiting_long(waiter: &Client, since: Timestamp) -> String {
+    format!(
+        "{} has been waiting for this lock since {since:#}.",
+        waiter.text()
+    )
+}
+
+fn election_remark(may_be_election: bool) -> &'static str {
+    if may_be_election {
+        " This is normal for a leader election."
+    } else {
+        ""
+    }
+}
+
+fn holder_disconnected(holder: &Client, expires: Option<Timestamp>) -> String {
+    let end = match expires {
+        Some(expires) => format!("at about {expires:#}"),
+        None => "when it times out".to_owned(),
+    };
+
+    format!(
+        "{} holds this lock and has no connection to any server. Unless its client reconnects, its session ends {end}, and the \
+         next client gets the lock. Waiting is safer than releasing.",
+        holder.text()
+    )
+}
+
+fn leaked_contender(
+    session: SessionId,
+    first: &FactPath,
+    second: &FactPath,
+    is_holding: bool,
+) -> String {
+    let consequence = if is_holding {
+        ", so the other one remains until the session ends. Restart that client, or release the holder if it does no work."
+    } else {
+        ". When the other one gets the lock, nobody releases it until the session ends. Restart that client."
+    };
+
+    format!(
+        "The client of session {session} created both {} and {} for one lock object, because a reply was lost. It knows only one \
+         of them{consequence}",
+        first.name(),
+        second.name()
+    )
+}
+
+fn self_wait(session: SessionId, waiter: &FactPath, predecessor: Option<&OwnedZnode>) -> String {
+    let consequence = match predecessor {
+        Some(OwnedZnode { znode, session }) => format!(
+            "It queues behind {} of session {session}, which waits for this lock, too. Unless another thread releases the lock, neither \
+             session continues. End one of the two processes.",
+            znode.name()
+        ),
+        None => {
+            "These are two threads of one process, or one thread that waits for itself forever."
+                .to_owned()
+        }
+    };
+
+    format!(
+        "Session {session} holds this lock and also waits for it with {}. {consequence}",
+        waiter.name()
+    )
+}
+
+fn persistent_contender(znode: &FactPath) -> String {
+    format!(
+        "{} is persistent, so it remains if its client dies. Its data may show who created it. Release it if that client is no longer \
+         running.",
+        znode.name()
+    )
+}
+
+fn possibly_abandoned(lease: &FactPath, holder_name: Option<&Excerpt>, since: Timestamp) -> String {
+    format!(
+        "{} has held a persistent lease since {since:#}. It may be abandoned: ZooKeeper keeps the lease when its client dies. If the \
+         client is no longer running, release {}.",
+        holder_name.map_or("A client without an identifier", Excerpt::text),
+        lease.name()
+    )
+}
+
+fn lease_ended(end: &Excerpt) -> String {
+    format!(
+        "The lease ended at {} by its holder's clock: the next client that asks gets it.",
+        end.text()
+    )
+}
+
+fn lease_runs(end: &Excerpt) -> String {
+    format!(
+        "The lease lasts until {} by its holder's clock, even if the holder's session ends before.",
+        end.text()
+    )
+}
+
+fn wedged_semaphore(lease: &FactPath, since: Timestamp) -> String {
+    format!(
+        "This semaphore is stuck: a lease was returned, but {} has been pending since at least {since:#}. Two clients have created leases \
+         at the same time and wait for each other, because a znode of `locks` was deleted, or because the maximum number of leases \
+         was reduced. Delete the pending lease, and wait for the next finding before you delete another one.",
+        lease.name()
+    )
+}
+
+// Watches.
+
+fn never_wakes(waiter: &Client, znode: &FactPath) -> String {
+    format!(
+        "{} waits as {} but does not watch its predecessor, according to two reports of its server. It never wakes up, and blocks the \
+         lock once it is first. Restart its client.",
+        waiter.text(),
+        znode.name()
+    )
+}
+
+fn predecessor_gone(waiter: &Client, znode: &FactPath, watched: &FactPath) -> String {
+    format!(
+        "{} waits as {} and watches {}, which no longer exists, so it never wakes up. Restart its client.",
+        waiter.text(),
+        znode.name(),
+        watched.name()
+    )
+}
+
+fn watches_later(waiter: &Client, znode: &FactPath, watched: &FactPath, has_cure: bool) -> String {
+    let watched = watched.name();
+    let advice = if has_cure {
+        format!("Delete {watched}, or end its session")
+    } else {
+        format!("End the session of {watched}")
+    };
+
+    format!(
+        "{} waits as {} and watches {watched}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). \
+         {advice}, and update kazoo.",
+        waiter.text(),
+        znode.name()
+    )
+}
+
+fn holder_waits(holder: &Client) -> String {
+    format!(
+        "{} looks like the holder, but ZooKeeper's watches show that it waits for another client. So this lock has another \
+         recipe, and its holder is unknown. Declare the recipe.",
+        holder.text()
+    )
+}
+
+fn phantom_waiter(session: SessionId, watched: &FactPath) -> String {
+    format!(
+        "Session {session} watches {} but has no znode here. Most likely it stopped waiting after a timeout, or it only observes \
+         the lock. If its znode was deleted while it waited, it queues again at the tail when it wakes up, or takes the lock \
+         without a znode (go-zookeeper).",
+        watched.name()
+    )
+}
+
+fn herd(znode: &FactPath, session_count: u32) -> String {
+    format!(
+        "{session_count} sessions watch {}. When it changes, all of them wake up and send requests at the same time, and almost all have \
+         to wait again.",
+        znode.name()
+    )
+}
+
+// Queues.
+
+fn no_consumer(
+    since: Timestamp,
+    first_item: &FactPath,
+    created: Timestamp,
+    protection: Option<&Verbatim>,
+) -> String {
+    let advice = protection.map_or(
+        "Start a consumer, or find out why it does not take this item.",
+        Verbatim::text,
+    );
+
+    format!(
+        "No item has left this queue since {since}, and there is no sign of a consumer. The first item is {}, created at {created}. {advice}",
+        first_item.name()
+    )
+}
+
+fn stuck_head(item: &FactPath, since: Timestamp, protection: Option<&Verbatim>) -> String {
+    let advice = protection.map_or(
+        "Look at its data, and move it to the end of the queue if it blocks a consumer.",
+        Verbatim::text,
+    );
+
+    format!(
+        "{} has been the first item of this queue since {since:#}, while others behind it have left. Its consumer hangs, is slow, or \
+         cannot process it. {advice}",
+        item.name()
+    )
+}
+
+fn taken_item(claim: &ItemClaim) -> String {
+    let consumer = match (claim.session, &claim.address) {
+        (Some(session), Some(address)) => format!("{} (session {session})", address.text()),
+        (Some(session), None) => format!("session {session}"),
+        (None, _) => "an unknown consumer".to_owned(),
+    };
+
+    let explanation = match claim.activity {
+        ConsumerActivity::Disconnected => {
+            "The session has no connection; the item is free again when it expires."
+        }
+        ConsumerActivity::Idle => {
+            "The session sends nothing but pings: the consumer is still working, or has forgotten the item."
+        }
+        ConsumerActivity::Unknown => {
+            "Check this consumer: the item is free again when it returns it or its session ends."
+        }
+    };
+
+    format!(
+        "{} has been taken since {:#} by {consumer}. {explanation}",
+        claim.item.name(),
+        claim.since
+    )
+}
+
+fn taken_orphan(count: u32, example: &FactPath) -> String {
+    let items = if count == 1 {
+        "item is marked as taken but no longer exists"
+    } else {
+        "items are marked as taken but no longer exist"
+    };
+
+    format!(
+        "{count} {items}, for example {}. Either the item was deleted while its consumer processed it, or the consumer did not delete \
+         its claim. The claim is deleted when the session of the consumer ends.",
+        example.name()
+    )
+}
+
+fn poison_loop(item: &FactPath, retries: u32, since: Timestamp, evidence: RetryEvidence) -> String {
+    const ADVICE: &str =
+        "Look at its data, and move it to the dead letters if it cannot be processed.";
+
+    let item = item.name();
+    let cause = match evidence {
+        RetryEvidence::Claims => {
+            return format!(
+                "{item} keeps coming back: consumers have taken and returned it at least {retries} times since {since:#}. {ADVICE}"
+            );
+        }
+        RetryEvidence::SameDataAtOnce => "Its consumer probably fails and puts it back.",
+        RetryEvidence::SameDataLater => {
+            "Its consumer fails and puts it back, or a producer adds the same data regularly."
+        }
+    };
+
+    format!(
+        "{item} likely keeps coming back: the same bytes have left the queue and returned at least {retries} times since {since:#}. \
+         {cause} {ADVICE}"
+    )
+}
+
+fn growing_name(item: &FactPath) -> String {
+    format!(
+        "{} ends with several sequence numbers: a consumer returned this item, and another number was appended to its name \
+         (CURATOR-56). Consumers ignore it now. Add its data as a new item, and delete this one.",
+        item.name()
+    )
+}
+
+// Directories.
+
+fn foreign_child(
+    example: Option<&FactPath>,
+    is_only: bool,
+    expected_creator: Creator,
+    effect: &ForeignChildEffect,
+) -> String {
+    let example = example.map_or("one of them", FactPath::name);
+    let consequence = match effect {
+        ForeignChildEffect::BlocksLock { library } => {
+            return format!(
+                "{example} is not a contender, but {} takes it for the holder, because it sorts first. No client can acquire this lock \
+                 until you delete that znode.",
+                library.text()
+            );
+        }
+        ForeignChildEffect::SortsLast => "It sorts after the contenders, so the lock still works.",
+        ForeignChildEffect::FailsGoLock => {
+            "go-zookeeper expects a number at the end of every name. Without one, its Lock() fails and leaves its own znode behind. \
+             Delete the child."
+        }
+        ForeignChildEffect::FailsLeaderElectionSupport => {
+            "LeaderElectionSupport reads a number in every name and fails on this one. If you use it, delete the child."
+        }
+        ForeignChildEffect::IgnoredByKazoo => "kazoo ignores such children.",
+        ForeignChildEffect::CountsAsLease => {
+            "kazoo counts every child as a lease, so fewer clients than allowed can hold the semaphore. Delete the child."
+        }
+        ForeignChildEffect::TakenAsItem => {
+            "kazoo's consumers take it like an item. Delete the child."
+        }
+        ForeignChildEffect::IgnoredByConsumers => "The consumers ignore it.",
+        ForeignChildEffect::NotDeclared => {
+            "Its name does not match `members` of the declared recipe, or its number is invalid."
+        }
+        ForeignChildEffect::Unknown => "It is not known how this library treats it.",
+    };
+
+    let children = if is_only { "one child" } else { "children" };
+    let creator = match expected_creator {
+        Creator::Contender => "contender",
+        Creator::Producer => "producer",
+    };
+
+    format!(
+        "This directory has {children} that no {creator} created, for example {example}. {consequence}"
+    )
+}
+
+fn left_over_directories(count: u32, example: &FactPath, created: Timestamp) -> String {
+    format!(
+        "This directory contains {count} empty directories of unused locks, for example {}, created at {created}. Their library never \
+         deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
+         containers.",
+        example.name()
+    )
+}
+
+fn list_size(percent: u32, full_within: Option<Period>) -> String {
+    let size = if percent < 100 {
+        format!("has reached {percent} % of the 1 MB that a Java client accepts by default")
+    } else {
+        "exceeds the 1 MB that a Java client accepts by default, so getChildren fails".to_owned()
+    };
+
+    let estimate = match full_within {
+        Some(Period::Hour) => " At the current rate, the limit is reached within an hour.",
+        Some(Period::Day) => " At the current rate, the limit is reached within a day.",
+        Some(Period::Week) => " At the current rate, the limit is reached within a week.",
+        None => "",
+    };
+
+    format!(
+        "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client.{estimate}"
+    )
+}
+
+fn sequence_end(next: u32, last: u32) -> String {
+    let problem = if next < last {
+        format!("The next child here gets the number {next}. The last number is {last}; after that")
+    } else {
+        format!("The sequence numbers of this directory are used up. They stay at {last}, so")
+    };
+
+    format!(
+        "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
+    )
+}
+
+fn zxid_went_back(at: Timestamp, from: Zxid, to: Zxid) -> String {
+    format!(
+        "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and is now {to}. It was probably restored from a \
+         backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
+         clients that were connected before."
+    )
+}

@@ -1,0 +1,310 @@
+use super::{CLIENT_NAME, DATA_TIME, assert_sentences, client, path, session, znode};
+use crate::fact::{Client, Excerpt, Verbatim};
+use crate::finding::{
+    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingFact, ForeignChildEffect,
+    ItemClaim, OwnedZnode, Period, RetryEvidence,
+};
+use crate::recipe::DetectionReason;
+use crate::{SessionId, Timestamp, Zxid};
+
+const SINCE: Timestamp = Timestamp(1_798_247_826_000);
+const OTHER_SESSION: SessionId = SessionId(0x0100_0000_0000_002b);
+const HOLDER: &str = "locks/pay/lock-0000000007";
+const WAITER: &str = "locks/pay/lock-0000000009";
+const ITEM: &str = "jobs/entry-0000000003";
+
+fn unnamed_client() -> Client {
+    Client::new(&znode(WAITER), None, Some(OTHER_SESSION))
+}
+
+fn release_advice(next_holder: Option<Client>) -> DeadlockAdvice {
+    DeadlockAdvice::ReleaseLock {
+        lock: path("locks/pay"),
+        holder: client(),
+        next_holder,
+    }
+}
+
+fn deadlocks() -> Vec<FindingFact> {
+    let wait = |client, holds, waits_for| DeadlockWait {
+        client,
+        holds: path(holds),
+        waits_for: path(waits_for),
+    };
+
+    let deadlock = |session_count, advice| FindingFact::Deadlock {
+        session_count,
+        since: SINCE,
+        cycle: vec![
+            wait(client(), "locks/pay", "locks/ship"),
+            wait(unnamed_client(), "locks/ship", "locks/pay"),
+        ],
+        advice,
+    };
+
+    vec![
+        deadlock(2, release_advice(Some(unnamed_client()))),
+        deadlock(12, DeadlockAdvice::EndProcess),
+    ]
+}
+
+fn holders() -> Vec<FindingFact> {
+    let held = |is_exact, may_be_election| FindingFact::HeldLong {
+        holder: client(),
+        since: SINCE,
+        is_exact,
+        may_be_election,
+    };
+    let disconnected = |expires| FindingFact::HolderDisconnected {
+        holder: client(),
+        expires,
+    };
+    let abandoned = |holder_name| FindingFact::PossiblyAbandoned {
+        lease: path("slots/8f3a"),
+        holder_name,
+        since: SINCE,
+    };
+    let end = || Excerpt::new(&znode("nightly/lease_holder"), DATA_TIME);
+
+    vec![
+        held(true, false),
+        held(false, false),
+        held(false, true),
+        disconnected(Some(SINCE)),
+        disconnected(None),
+        FindingFact::HolderWaits { holder: client() },
+        abandoned(Some(Excerpt::new(&znode("slots/8f3a"), CLIENT_NAME))),
+        abandoned(None),
+        FindingFact::LeaseEnded { end: end() },
+        FindingFact::LeaseRuns { end: end() },
+        FindingFact::PersistentContender {
+            znode: path(HOLDER),
+        },
+    ]
+}
+
+fn waiters() -> Vec<FindingFact> {
+    let waiting = |may_be_election| FindingFact::WaitingLong {
+        waiter: client(),
+        since: SINCE,
+        may_be_election,
+    };
+    let leaked = |is_holding| FindingFact::LeakedContender {
+        session: session(),
+        first: path(HOLDER),
+        second: path(WAITER),
+        is_holding,
+    };
+    let self_wait = |predecessor| FindingFact::SelfWait {
+        session: session(),
+        waiter: path(WAITER),
+        predecessor,
+    };
+    let watches_later = |has_cure| FindingFact::WatchesLater {
+        waiter: client(),
+        znode: path(HOLDER),
+        watched: path(WAITER),
+        has_cure,
+    };
+
+    vec![
+        waiting(false),
+        waiting(true),
+        leaked(true),
+        leaked(false),
+        self_wait(None),
+        self_wait(Some(OwnedZnode {
+            znode: path("locks/pay/lock-0000000008"),
+            session: OTHER_SESSION,
+        })),
+        watches_later(true),
+        watches_later(false),
+        FindingFact::NeverWakes {
+            waiter: client(),
+            znode: path(WAITER),
+        },
+        FindingFact::PredecessorGone {
+            waiter: unnamed_client(),
+            znode: path(WAITER),
+            watched: path(HOLDER),
+        },
+        FindingFact::PhantomWaiter {
+            session: session(),
+            watched: path(HOLDER),
+        },
+        FindingFact::Herd {
+            znode: path(HOLDER),
+            session_count: 30,
+        },
+        FindingFact::WedgedSemaphore {
+            lease: path("uploads/leases/lease-0000000004"),
+            since: SINCE,
+        },
+    ]
+}
+
+fn queues() -> Vec<FindingFact> {
+    let protection = || Some(Verbatim::new("It belongs to another system."));
+    let no_consumer = |protection| FindingFact::NoConsumer {
+        since: SINCE,
+        first_item: path(ITEM),
+        created: SINCE,
+        protection,
+    };
+    let stuck_head = |protection| FindingFact::StuckHead {
+        item: path(ITEM),
+        since: SINCE,
+        protection,
+    };
+    let claim = |session, address: Option<&str>, activity| ItemClaim {
+        item: path(ITEM),
+        since: SINCE,
+        session,
+        address: address.map(Verbatim::new),
+        activity,
+    };
+    let orphans = |count| FindingFact::TakenOrphan {
+        count,
+        example: path(ITEM),
+    };
+    let poison = |evidence| FindingFact::PoisonLoop {
+        item: path(ITEM),
+        min_retries: 200,
+        since: SINCE,
+        evidence,
+    };
+
+    vec![
+        no_consumer(None),
+        no_consumer(protection()),
+        stuck_head(None),
+        stuck_head(protection()),
+        FindingFact::TakenIdle {
+            claim: claim(Some(session()), None, ConsumerActivity::Disconnected),
+        },
+        FindingFact::TakenLong {
+            claim: claim(
+                Some(session()),
+                Some("10.2.0.7:51234"),
+                ConsumerActivity::Idle,
+            ),
+        },
+        FindingFact::TakenLong {
+            claim: claim(None, None, ConsumerActivity::Unknown),
+        },
+        orphans(1),
+        orphans(3),
+        poison(RetryEvidence::Claims),
+        poison(RetryEvidence::SameDataAtOnce),
+        poison(RetryEvidence::SameDataLater),
+        FindingFact::GrowingName {
+            item: path("jobs/queue-00000000030000000008"),
+        },
+    ]
+}
+
+fn foreign_children() -> Vec<FindingFact> {
+    let foreign = |expected_creator, effect| FindingFact::ForeignChild {
+        example: Some(path("locks/pay/config")),
+        is_only: true,
+        expected_creator,
+        effect,
+    };
+
+    let in_locks = [
+        ForeignChildEffect::BlocksLock {
+            library: Verbatim::new("Curator"),
+        },
+        ForeignChildEffect::SortsLast,
+        ForeignChildEffect::FailsGoLock,
+        ForeignChildEffect::FailsLeaderElectionSupport,
+        ForeignChildEffect::IgnoredByKazoo,
+        ForeignChildEffect::CountsAsLease,
+        ForeignChildEffect::NotDeclared,
+        ForeignChildEffect::Unknown,
+    ];
+    let several = |example| FindingFact::ForeignChild {
+        example,
+        is_only: false,
+        expected_creator: Creator::Producer,
+        effect: ForeignChildEffect::IgnoredByConsumers,
+    };
+
+    let mut facts = Vec::from(in_locks.map(|effect| foreign(Creator::Contender, effect)));
+    facts.push(foreign(Creator::Producer, ForeignChildEffect::TakenAsItem));
+    facts.extend([several(Some(path("jobs/config"))), several(None)]);
+    facts
+}
+
+fn directories() -> Vec<FindingFact> {
+    let list_size = |percent, full_within| FindingFact::ListSize {
+        percent,
+        full_within,
+    };
+    let sequence_end = |next| FindingFact::SequenceEnd {
+        next,
+        last: 2_147_483_647,
+    };
+
+    vec![
+        list_size(70, Some(Period::Week)),
+        list_size(80, Some(Period::Day)),
+        list_size(90, Some(Period::Hour)),
+        list_size(100, None),
+        sequence_end(2_000_000_001),
+        sequence_end(2_147_483_647),
+        FindingFact::LeftOverDirectories {
+            count: 55,
+            example: path("locks/order-17"),
+            created: SINCE,
+        },
+        FindingFact::ZxidWentBack {
+            at: SINCE,
+            from: Zxid(0x2_0000_0040),
+            to: Zxid(0x1_0000_0007),
+        },
+    ]
+}
+
+fn examples() -> Vec<FindingFact> {
+    let groups = [
+        deadlocks(),
+        holders(),
+        waiters(),
+        queues(),
+        foreign_children(),
+        directories(),
+    ];
+    groups.concat()
+}
+
+#[test]
+fn findings_have_sentences() {
+    assert_sentences("findings", examples());
+}
+
+#[test]
+fn deadlock_advice_has_sentences() {
+    let examples = vec![
+        release_advice(Some(unnamed_client())),
+        release_advice(None),
+        DeadlockAdvice::EndProcess,
+    ];
+    assert_sentences("deadlock_advice", examples);
+}
+
+#[test]
+fn detection_reasons_have_sentences() {
+    let examples = vec![
+        DetectionReason::Layout {
+            libraries: ["kazoo.Lock", "kazoo.Election"].map(Verbatim::new).into(),
+            layout: Verbatim::new("`<32 hex>__lock__<seq>`: the lowest number holds."),
+        },
+        DetectionReason::Declared {
+            recipe: Verbatim::new("orders"),
+            path: Verbatim::new("/orders/*"),
+            members: Verbatim::new(r"w-(?<sequence>\d+)"),
+        },
+    ];
+    assert_sentences("detection_reasons", examples);
+}
