@@ -16,7 +16,7 @@ use zooscope_protocol::history::{
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat,
-    Timestamp, View, ZnodePath,
+    Timestamp, ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -164,9 +164,14 @@ impl MirroredCluster {
         self.unredacted.mirror().changes()
     }
 
-    /// Requests the session details that a view shows and waits briefly for them.
-    pub async fn refresh_session_info(&self, view: &View) {
-        self.unredacted.refresh_session_info(view).await;
+    /// Requests the details of all sessions and waits briefly for them.
+    pub async fn refresh_sessions(&self) {
+        self.unredacted.refresh_sessions().await;
+    }
+
+    /// Requests the watches at and below a znode and waits briefly for them.
+    pub async fn refresh_watches(&self, path: &ZnodePath) {
+        self.unredacted.refresh_watches(path).await;
     }
 }
 
@@ -307,14 +312,25 @@ impl VisibleCluster {
         })
     }
 
-    /// Like [`Self::revision_at`], but waits briefly for the session details that a view of the present needs.
-    pub async fn revision_for(
+    /// Like [`Self::revision_at`], but in the present it waits briefly for the details of sessions.
+    pub async fn revision_with_sessions(
         &self,
-        view: &View,
         at: Option<Timestamp>,
     ) -> Result<Arc<VisibleRevision>, Refusal> {
         if at.is_none() {
-            self.cluster.refresh_session_info(view).await;
+            self.cluster.refresh_sessions().await;
+        }
+        self.revision_at(at).await
+    }
+
+    /// Like [`Self::revision_with_sessions`], and also for the watches of a lock.
+    pub async fn revision_with_watches(
+        &self,
+        lock: &ZnodePath,
+        at: Option<Timestamp>,
+    ) -> Result<Arc<VisibleRevision>, Refusal> {
+        if at.is_none() {
+            self.cluster.refresh_watches(lock).await;
         }
         self.revision_at(at).await
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_model::Revision;
-use zooscope_protocol::View;
+use zooscope_model::{Revision, SessionReport};
+use zooscope_protocol::{Timestamp, ZnodePath};
 use zooscope_system::clock::Clock;
 use zooscope_system::retention::RetentionClock;
 
@@ -116,24 +116,28 @@ impl Cluster {
         &self.monitor
     }
 
-    /// Requests the session details that a view shows, and waits up to 1.5 s for a revision in which they are at most 5 s old.
-    pub async fn refresh_session_info(&self, view: &View) {
-        self.session_info.request(view);
+    /// Requests the details of all sessions, and waits up to 1.5 s for a revision in which they are at most 5 s old.
+    pub async fn refresh_sessions(&self) {
+        self.session_info.request_sessions();
+        self.wait_for_report(|report| Some(report.at)).await;
+    }
+
+    /// Like [`Self::refresh_sessions`], and also for the watches at and below a znode.
+    pub async fn refresh_watches(&self, path: &ZnodePath) {
+        self.session_info.request_lock(path);
+        self.wait_for_report(|report| Some(report.watches.get(path)?.at.min(report.at)))
+            .await;
+    }
+
+    /// `reported_at` returns the time of the oldest detail that is needed, or `None` if one is missing.
+    async fn wait_for_report(&self, reported_at: impl Fn(&SessionReport) -> Option<Timestamp>) {
+        // Session details are published only while the cluster is connected.
         if !self.mirror.current().info.status.allows_actions() {
-            // Session details are published only while the cluster is connected.
             return;
         }
 
         let oldest = self.mirror.clock().ago(session_info::POLL_INTERVAL);
-        let is_fresh = |revision: &Revision| {
-            let report = &revision.session_report;
-            let watches = match view {
-                View::Lock { path } => report.watches.get(path).map(|watches| watches.at),
-                _ => Some(report.at),
-            };
-            report.at >= oldest && watches.is_some_and(|at| at >= oldest)
-        };
-
+        let is_fresh = |revision: &Revision| reported_at(&revision.session_report) >= Some(oldest);
         self.mirror.wait_for(SESSION_INFO_TIMEOUT, is_fresh).await;
     }
 }

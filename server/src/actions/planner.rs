@@ -12,7 +12,7 @@ use zooscope_model::{
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::api::{AuditIdentity, AuditKind, AuditOutcome};
 use zooscope_protocol::{
-    Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, View, ZnodePath,
+    Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, ZnodePath,
 };
 
 use super::acl::{acl_changed, hash_passwords};
@@ -34,15 +34,13 @@ impl ActionContext {
         match action {
             Action::Revoke(target) | Action::Cure(target) => {
                 if let Some(path) = views::lock_around(&self.mirror.current(), &target.path) {
-                    self.cluster
-                        .refresh_session_info(&View::Lock { path })
-                        .await;
+                    self.cluster.refresh_watches(&path).await;
                 }
             }
             Action::Release(_) | Action::Evict(_) => self.refresh_lock_watches(action).await,
-            Action::GiveBack(_) => self.cluster.refresh_session_info(&View::Waits).await,
+            Action::GiveBack(_) => self.cluster.refresh_sessions().await,
             Action::Batch(batch) if batch.actions.iter().any(depends_on_sessions) => {
-                self.cluster.refresh_session_info(&View::Waits).await;
+                self.cluster.refresh_sessions().await;
             }
             _ if is_item_away(&self.mirror.current(), action) => {
                 let has_returned = |revision: &Revision| !is_item_away(revision, action);
@@ -98,11 +96,7 @@ impl ActionContext {
     /// Asks the servers who watches the znodes that an action changes. The plan mentions these watches.
     pub(super) async fn refresh_watchers(&self, action: &Action) {
         if let Action::SetData(SetData { target, .. }) | Action::DeleteTree(target) = action {
-            self.cluster
-                .refresh_session_info(&View::Lock {
-                    path: target.path.clone(),
-                })
-                .await;
+            self.cluster.refresh_watches(&target.path).await;
         }
     }
 

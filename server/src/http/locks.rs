@@ -7,7 +7,7 @@ use zooscope_model::views::ListPosition;
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{RefusalCode, Timestamp, View};
+use zooscope_protocol::{RefusalCode, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit, parse_path};
@@ -117,9 +117,7 @@ pub(super) async fn get(
         .lock(&path, 0)
         .ok_or_else(no_lock)?;
 
-    let revision = cluster
-        .revision_for(&View::Lock { path: path.clone() }, at)
-        .await?;
+    let revision = cluster.revision_with_watches(&path, at).await?;
     let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
     let (remedies, cures) = revision.remedies(&path);
 

@@ -34,7 +34,7 @@ pub(super) async fn list(
         query,
         limit: parse_limit(limit, 500)? as u32,
     };
-    let sessions = match cluster.revision_for(&view, at).await?.view(&view) {
+    let sessions = match cluster.revision_with_sessions(at).await?.view(&view) {
         Content::Sessions(list) => list.rows,
         _ => Vec::new(),
     };
@@ -64,7 +64,7 @@ pub(super) async fn get(
         .parse::<SessionId>()
         .map_err(|error| Problem::bad_request(format!("`session`: {error}")))?;
     let view = View::Session { session };
-    let detail = match cluster.revision_for(&view, at).await?.view(&view) {
+    let detail = match cluster.revision_with_sessions(at).await?.view(&view) {
         Content::Session(detail) => detail,
         _ => SessionDetail::default(),
     };
@@ -83,14 +83,9 @@ pub(super) async fn get(
 
 /// How each server answered when it was asked for its sessions.
 pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionSource>>, Problem> {
-    let view = View::Sessions {
-        query: String::new(),
-        limit: 1,
-    };
-
     Ok(Json(
         cluster
-            .revision_for(&view, None)
+            .revision_with_sessions(None)
             .await?
             .session_sources()
             .to_vec(),
@@ -102,11 +97,7 @@ pub(super) async fn waits(
     Query(TimeQuery { at }): Query<TimeQuery>,
 ) -> Result<Json<WaitGraph>, Problem> {
     Ok(Json(
-        match cluster
-            .revision_for(&View::Waits, at)
-            .await?
-            .view(&View::Waits)
-        {
+        match cluster.revision_with_sessions(at).await?.view(&View::Waits) {
             Content::Waits(graph) => graph,
             _ => WaitGraph::default(),
         },

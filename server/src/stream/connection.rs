@@ -417,8 +417,18 @@ fn revision_sum(app: &App) -> u64 {
 
 fn request_session_info(app: &App, subscriptions: &Subscriptions) {
     for (cluster, view) in subscriptions.views() {
-        if let Some(cluster) = app.cluster(cluster) {
-            cluster.session_info().request(view);
+        let Some(demand) = app.cluster(cluster).map(MirroredCluster::session_info) else {
+            continue;
+        };
+
+        match view {
+            View::Lock { path } => demand.request_lock(path),
+            View::Overview
+            | View::Locks { .. }
+            | View::Sessions { .. }
+            | View::Session { .. }
+            | View::Waits => demand.request_sessions(),
+            _ => {}
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use zooscope_protocol::{Timestamp, View, ZnodePath};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
@@ -44,9 +44,9 @@ pub(super) struct RequestedInfo {
 }
 
 impl Demand {
-    /// Requests the details that a view shows. Most views show none.
-    pub fn request(&self, view: &View) {
-        self.request_at(view, Instant::now());
+    /// Requests the details of all sessions, and the watches of one lock.
+    pub fn request_lock(&self, lock: &ZnodePath) {
+        self.request_watches([lock], Timestamp::default(), Instant::now());
     }
 
     /// Requests the details of all sessions, without watches.
@@ -64,19 +64,6 @@ impl Demand {
     /// Must be called before the mirror is read for the query, so that no request is lost.
     pub(super) fn clear_owners_request(&self) {
         self.0.requests.lock().owners = false;
-    }
-
-    fn request_at(&self, view: &View, now: Instant) {
-        let lock = match view {
-            View::Sessions { .. }
-            | View::Session { .. }
-            | View::Waits
-            | View::Overview
-            | View::Locks { .. } => None,
-            View::Lock { path } => Some(path),
-            _ => return,
-        };
-        self.request_watches(lock, Timestamp::default(), now);
     }
 
     /// Requests the watches of these locks as they are at the time `since` or later.
@@ -129,26 +116,22 @@ impl Demand {
 mod tests {
     use super::*;
 
-    fn lock(number: usize) -> View {
-        View::Lock {
-            path: ZnodePath::parse(&format!("/l/{number:03}")).unwrap(),
-        }
+    fn request_sessions(demand: &Demand, now: Instant) {
+        demand.request_watches(None, Timestamp::default(), now);
+    }
+
+    fn request_lock(demand: &Demand, number: usize, now: Instant) {
+        let lock = ZnodePath::parse(&format!("/l/{number:03}")).unwrap();
+        demand.request_watches([&lock], Timestamp::default(), now);
     }
 
     #[test]
     fn request_expires() {
         let demand = Demand::default();
         let start = Instant::now();
-        demand.request_at(&View::Status, start);
-        demand.request_at(
-            &View::Node {
-                path: ZnodePath::root(),
-            },
-            start,
-        );
         assert_eq!(demand.current(start), RequestedInfo::default());
 
-        demand.request_at(&View::Waits, start);
+        request_sessions(&demand, start);
         assert_eq!(
             demand.current(start),
             RequestedInfo {
@@ -158,7 +141,7 @@ mod tests {
         );
 
         let later = start + REQUEST_LIFETIME / 2;
-        demand.request_at(&lock(7), later);
+        request_lock(&demand, 7, later);
         assert_eq!(demand.current(later).locks.len(), 1);
         assert!(demand.current(start + REQUEST_LIFETIME).sessions);
 
@@ -174,7 +157,7 @@ mod tests {
         let start = Instant::now();
         demand.request_owners();
         assert!(!demand.current(start).owners);
-        demand.request_at(&View::Waits, start);
+        request_sessions(&demand, start);
         assert!(demand.current(start).owners);
         demand.clear_owners_request();
         assert!(!demand.current(start).owners);
@@ -185,7 +168,11 @@ mod tests {
         let demand = Demand::default();
         let start = Instant::now();
         for number in 0..MAX_LOCKS + 10 {
-            demand.request_at(&lock(number), start + Duration::from_millis(number as u64));
+            request_lock(
+                &demand,
+                number,
+                start + Duration::from_millis(number as u64),
+            );
         }
         let locks = demand.current(start).locks;
         assert_eq!(locks.len(), MAX_LOCKS);
