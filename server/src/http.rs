@@ -35,7 +35,6 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::middleware::{from_extractor_with_state, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
@@ -45,6 +44,7 @@ use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{ApprovalRequired, AuditEntry, UserBody};
 use zooscope_protocol::history::Incident;
 
+pub use openapi::Method;
 pub use problem::Problem;
 
 use self::openapi::Routes;
@@ -53,13 +53,91 @@ use crate::app::App;
 use crate::auth::Principal;
 use crate::stream::Streams;
 
+const API: &str = "/api/v1";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_LOGIN_BYTES: usize = 4 * 1024;
 
-/// Each route in this file needs a role in the test `routes_enforce_roles`.
+/// Every route of the server, grouped by the layers that [`router`] puts around it.
+struct RouteGroups {
+    /// Below [`API`], for callers who are signed in.
+    protected: Routes,
+    /// Below [`API`], for everybody.
+    public: Routes,
+    oidc: Routes,
+    metrics: Routes,
+    probes: Routes,
+}
+
+impl RouteGroups {
+    fn new() -> Self {
+        Self {
+            protected: protected_routes(),
+            public: public_routes(),
+            oidc: Routes::default()
+                .undocumented(Method::Get, "/oidc/start", login::oidc_start)
+                .undocumented(Method::Get, "/oidc/callback", login::oidc_callback)
+                .undocumented(Method::Post, "/oidc/backchannel", login::oidc_backchannel),
+            metrics: Routes::default().undocumented(Method::Get, "/metrics", metrics::metrics),
+            probes: probe_routes(),
+        }
+    }
+}
+
+/// The method and the path of each route of [`router`]. The test `routes_enforce_roles` needs a role for each.
+pub fn routes() -> Vec<(Method, String)> {
+    let RouteGroups {
+        protected,
+        public,
+        oidc,
+        metrics,
+        probes,
+    } = RouteGroups::new();
+    let groups = [
+        (API, protected),
+        (API, public),
+        ("", oidc),
+        ("", metrics),
+        ("", probes),
+    ];
+
+    groups
+        .iter()
+        .flat_map(|(prefix, routes)| routes.list(prefix))
+        .collect()
+}
+
 fn protected_routes() -> Routes {
+    cluster_routes()
+        .merge(lock_and_queue_routes())
+        .merge(session_routes())
+        .merge(znode_routes())
+        .merge(history_routes())
+        .merge(action_routes())
+        .merge(recipe_routes())
+        .merge(audit_routes())
+        .merge(permission_routes())
+        .merge(user_routes())
+}
+
+fn cluster_routes() -> Routes {
     Routes::default()
         .get("/clusters", clusters::list, "List clusters")
+        .get(
+            "/clusters/{cluster}/events",
+            clusters::events,
+            "List events",
+        )
+        .get(
+            "/clusters/{cluster}/stream",
+            clusters::stream,
+            "Open the WebSocket",
+        )
+        .returns_media(StatusCode::SWITCHING_PROTOCOLS, &[])
+        .get("/openapi.json", openapi_document, "Get this document")
+}
+
+fn lock_and_queue_routes() -> Routes {
+    Routes::default()
         .get("/clusters/{cluster}/locks", locks::list, "List locks")
         .get("/clusters/{cluster}/locks/at", locks::get, "Get a lock")
         .get("/clusters/{cluster}/queues", queues::list, "List queues")
@@ -74,6 +152,10 @@ fn protected_routes() -> Routes {
             locks::deadlocks,
             "List deadlocks",
         )
+}
+
+fn session_routes() -> Routes {
+    Routes::default()
         .get(
             "/clusters/{cluster}/sessions",
             sessions::list,
@@ -99,28 +181,10 @@ fn protected_routes() -> Routes {
             sessions::findings,
             "List findings",
         )
-        .get(
-            "/clusters/{cluster}/history/contention",
-            history::contention,
-            "Get the contention map",
-        )
-        .get(
-            "/clusters/{cluster}/incidents",
-            incidents::list,
-            "List incidents",
-        )
-        .get(
-            "/clusters/{cluster}/incidents/{id}",
-            incidents::get,
-            "Get an incident",
-        )
-        .returns::<Incident>(StatusCode::OK)
-        .returns_media(StatusCode::OK, &["text/markdown"])
-        .post(
-            "/clusters/{cluster}/incidents/{id}/mute",
-            incidents::mute,
-            "Mute an incident",
-        )
+}
+
+fn znode_routes() -> Routes {
+    Routes::default()
         .get(
             "/clusters/{cluster}/node/values",
             tree::values,
@@ -150,10 +214,31 @@ fn protected_routes() -> Routes {
             search::search,
             "Search znodes",
         )
+}
+
+fn history_routes() -> Routes {
+    Routes::default()
         .get(
-            "/clusters/{cluster}/events",
-            clusters::events,
-            "List events",
+            "/clusters/{cluster}/history/contention",
+            history::contention,
+            "Get the contention map",
+        )
+        .get(
+            "/clusters/{cluster}/incidents",
+            incidents::list,
+            "List incidents",
+        )
+        .get(
+            "/clusters/{cluster}/incidents/{id}",
+            incidents::get,
+            "Get an incident",
+        )
+        .returns::<Incident>(StatusCode::OK)
+        .returns_media(StatusCode::OK, &["text/markdown"])
+        .post(
+            "/clusters/{cluster}/incidents/{id}/mute",
+            incidents::mute,
+            "Mute an incident",
         )
         .get(
             "/clusters/{cluster}/history",
@@ -170,6 +255,10 @@ fn protected_routes() -> Routes {
             history::lock,
             "Get the timeline of a lock",
         )
+}
+
+fn action_routes() -> Routes {
+    Routes::default()
         .post("/clusters/{cluster}/plans", actions::plan, "Plan an action")
         .post(
             "/clusters/{cluster}/plans/{digest}/execute",
@@ -195,6 +284,10 @@ fn protected_routes() -> Routes {
             bulk::stop,
             "Stop a bulk job",
         )
+}
+
+fn recipe_routes() -> Routes {
+    Routes::default()
         .post(
             "/clusters/{cluster}/recipes/try",
             recipes::try_out,
@@ -204,6 +297,10 @@ fn protected_routes() -> Routes {
         .post("/recipes", recipes::create, "Declare a recipe")
         .put("/recipes/{name}", recipes::replace, "Replace a recipe")
         .delete("/recipes/{name}", recipes::delete, "Delete a recipe")
+}
+
+fn audit_routes() -> Routes {
+    Routes::default()
         .get("/audit", audit::page, "List audit entries")
         .get("/audit/export", audit::export, "Export the audit log")
         .returns::<Vec<AuditEntry>>(StatusCode::OK)
@@ -213,6 +310,10 @@ fn protected_routes() -> Routes {
             audit::action,
             "Get the audit entries of an action",
         )
+}
+
+fn permission_routes() -> Routes {
+    Routes::default()
         .get(
             "/clusters/{cluster}/may",
             actions::permissions,
@@ -230,6 +331,10 @@ fn protected_routes() -> Routes {
             approvals::reject,
             "Reject a request",
         )
+}
+
+fn user_routes() -> Routes {
+    Routes::default()
         .get("/session", health::current_session, "Get the current user")
         .post(
             "/session/step-up",
@@ -244,13 +349,6 @@ fn protected_routes() -> Routes {
             "End your other sign-ins",
         )
         .post("/sign-ins/{id}/end", login::end_session, "End a sign-in")
-        .get(
-            "/clusters/{cluster}/stream",
-            clusters::stream,
-            "Open the WebSocket",
-        )
-        .returns_media(StatusCode::SWITCHING_PROTOCOLS, &[])
-        .get("/openapi.json", openapi_document, "Get this document")
 }
 
 fn public_routes() -> Routes {
@@ -262,6 +360,12 @@ fn public_routes() -> Routes {
         .returns_media(StatusCode::NO_CONTENT, &[])
 }
 
+fn probe_routes() -> Routes {
+    Routes::default()
+        .undocumented(Method::Get, "/healthz", health::healthz)
+        .undocumented(Method::Get, "/readyz", health::readyz)
+}
+
 async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
     Json(openapi::document(
         &app,
@@ -271,8 +375,11 @@ async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
 }
 
 pub fn router(app: App, actions: Arc<Actions>) -> Router {
+    let routes = RouteGroups::new();
     let require_principal = || from_extractor_with_state::<Principal, _>(app.clone());
-    let api = protected_routes()
+
+    let api = routes
+        .protected
         .router
         .layer(Extension(Arc::new(Streams::new(actions.clone()))))
         .layer(Extension(actions))
@@ -286,11 +393,10 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .layer(from_fn_with_state(app.clone(), freshness::add_headers))
         // Without authentication, even the existence of routes is not revealed.
         .layer(require_principal());
+
     let open = Router::new()
-        .nest("/api/v1", public_routes().router)
-        .route("/oidc/start", get(login::oidc_start))
-        .route("/oidc/callback", get(login::oidc_callback))
-        .route("/oidc/backchannel", post(login::oidc_backchannel))
+        .nest(API, routes.public.router)
+        .merge(routes.oidc.router)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
         .layer(TimeoutLayer::with_status_code(
@@ -298,16 +404,13 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
             REQUEST_TIMEOUT,
         ));
 
-    let metrics = Router::new()
-        .route("/metrics", get(metrics::metrics))
-        .layer(require_principal());
+    let metrics = routes.metrics.router.layer(require_principal());
     let base_path = app.config.listen.base_path.clone();
     let router = Router::new()
-        .nest("/api/v1", api)
+        .nest(API, api)
         .merge(open)
         .merge(metrics)
-        .route("/healthz", get(health::healthz))
-        .route("/readyz", get(health::readyz))
+        .merge(routes.probes.router)
         .fallback(assets::asset)
         .method_not_allowed_fallback(method_not_allowed)
         // `extractors::Body` has its own limit.
@@ -328,10 +431,9 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
 
 /// The routes of `ops_listen`. Probes and Prometheus connect by IP address, so `Host` is not checked.
 pub fn ops_router(app: App) -> Router {
-    Router::new()
-        .route("/healthz", get(health::healthz))
-        .route("/readyz", get(health::readyz))
-        .route("/metrics", get(metrics::viewer_metrics))
+    probe_routes()
+        .undocumented(Method::Get, "/metrics", metrics::viewer_metrics)
+        .router
         .with_state(app)
 }
 

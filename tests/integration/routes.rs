@@ -11,37 +11,14 @@ use zooscope_protocol::{RefusalCode, Role, Target};
 
 use crate::auth::start_with_users;
 
-const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
-
-/// Reads the source of the router.
+/// The routes of the server. GET requests come first, and the freeze last.
 pub(crate) fn routes() -> Vec<(String, String)> {
-    let source: String = ROUTER_SOURCE.split_whitespace().collect();
-    let calls = |name: &str| -> Vec<(&str, &str)> {
-        source
-            .split(&format!(".{name}(\""))
-            .skip(1)
-            .map(|rest| rest.split_once("\",").unwrap())
-            .collect()
-    };
+    let mut routes: Vec<_> = zooscope::http::routes()
+        .into_iter()
+        .map(|(method, path)| (method.name().to_uppercase(), path))
+        .collect();
 
-    let mut routes = BTreeSet::new();
-    for method in ["get", "post", "put", "delete"] {
-        routes.extend(
-            calls(method)
-                .into_iter()
-                .map(|(path, _)| (method.to_uppercase(), format!("/api/v1{path}"))),
-        );
-    }
-
-    for (path, rest) in calls("route") {
-        routes.insert((
-            rest.split_once('(').unwrap().0.to_uppercase(),
-            path.to_owned(),
-        ));
-    }
-
-    // GET requests come first, and the freeze last.
-    let mut routes = Vec::from_iter(routes);
+    routes.sort();
     routes.sort_by_key(|(method, path)| (method != "GET", path.ends_with("/freeze")));
     routes
 }
@@ -223,7 +200,6 @@ async fn routes_enforce_roles() {
     let console = &fixture.console;
     let table = access_table();
     let routes = routes();
-    assert!(routes.len() > 30, "the router was parsed: {routes:?}");
 
     let in_router: BTreeSet<_> = routes
         .iter()

@@ -20,7 +20,37 @@ use crate::auth::Principal;
 
 const JSON: &str = "application/json";
 
-/// Routes below `/api/v1`.
+/// The methods that routes have. `GET` also answers `HEAD`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    Get,
+    Post,
+    Put,
+    Delete,
+}
+
+impl Method {
+    /// In lower case, as OpenAPI writes it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Get => "get",
+            Self::Post => "post",
+            Self::Put => "put",
+            Self::Delete => "delete",
+        }
+    }
+
+    fn filter(self) -> MethodFilter {
+        match self {
+            Self::Get => MethodFilter::GET,
+            Self::Post => MethodFilter::POST,
+            Self::Put => MethodFilter::PUT,
+            Self::Delete => MethodFilter::DELETE,
+        }
+    }
+}
+
+/// A router that can list its routes, which axum's cannot.
 #[derive(Default)]
 pub(super) struct Routes {
     pub(super) router: Router<App>,
@@ -30,7 +60,7 @@ pub(super) struct Routes {
 type Description = Box<dyn Fn(&mut Operation<'_>)>;
 
 struct Route {
-    method: &'static str,
+    method: Method,
     path: &'static str,
     summary: &'static str,
     descriptions: Vec<Description>,
@@ -83,9 +113,9 @@ impl Operation<'_> {
 }
 
 macro_rules! method {
-    ($name:ident, $filter:ident) => {
+    ($name:ident, $method:ident) => {
         pub(super) fn $name<H, T: 'static, Arguments: 'static>(
-            mut self,
+            self,
             path: &'static str,
             handler: H,
             summary: &'static str,
@@ -93,24 +123,56 @@ macro_rules! method {
         where
             H: Handler<T, App> + DescribeHandler<Arguments>,
         {
-            self.router = self.router.route(path, on(MethodFilter::$filter, handler));
-            let descriptions: Vec<Description> = vec![Box::new(H::describe)];
-            self.routes.push(Route {
-                method: stringify!($name),
-                path,
-                summary,
-                descriptions,
-            });
-            self
+            self.add(Method::$method, path, handler, summary)
+                .describe_last(Box::new(H::describe))
         }
     };
 }
 
 impl Routes {
-    method!(get, GET);
-    method!(post, POST);
-    method!(put, PUT);
-    method!(delete, DELETE);
+    method!(get, Get);
+    method!(post, Post);
+    method!(put, Put);
+    method!(delete, Delete);
+
+    /// Adds a route outside the API.
+    pub(super) fn undocumented<T: 'static>(
+        self,
+        method: Method,
+        path: &'static str,
+        handler: impl Handler<T, App>,
+    ) -> Self {
+        self.add(method, path, handler, "")
+    }
+
+    fn add<T: 'static>(
+        mut self,
+        method: Method,
+        path: &'static str,
+        handler: impl Handler<T, App>,
+        summary: &'static str,
+    ) -> Self {
+        self.router = self.router.route(path, on(method.filter(), handler));
+        self.routes.push(Route {
+            method,
+            path,
+            summary,
+            descriptions: Vec::new(),
+        });
+        self
+    }
+
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        self.router = self.router.merge(other.router);
+        self.routes.extend(other.routes);
+        self
+    }
+
+    pub(super) fn list(&self, prefix: &str) -> impl Iterator<Item = (Method, String)> {
+        self.routes
+            .iter()
+            .map(move |route| (route.method, format!("{prefix}{}", route.path)))
+    }
 
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
     pub(super) fn returns<T: JsonSchema>(self, status: StatusCode) -> Self {
@@ -151,7 +213,7 @@ impl Route {
 
         let in_path = |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
         let mut parameters: Vec<Value> = names.map(in_path).collect();
-        if *method != "get" {
+        if *method != Method::Get {
             let schema = json!({"type": "string", "enum": ["1"]});
             parameters
                 .push(json!({"name": api::CSRF_HEADER, "in": "header", "required": true, "schema": schema}));
@@ -162,7 +224,7 @@ impl Route {
             .replace(['/', '-', '.'], "_");
         let problem = json!({"application/problem+json": {"schema": schemas.subschema_for::<api::Problem>()}});
         let fields = json!({
-            "operationId": format!("{method}{}", name.replace('{', "by_").replace('}', "")),
+            "operationId": format!("{}{}", method.name(), name.replace('{', "by_").replace('}', "")),
             "summary": summary,
             "responses": {"4XX": {"description": "Refused", "content": problem}, "5XX": {"description": "Failed", "content": problem}},
         });
@@ -189,11 +251,11 @@ pub(super) fn document(app: &App, protected: &Routes, public: &Routes) -> Value 
     let mut schemas = settings.into_generator();
     let mut paths = json!({});
     for route in protected.routes.iter().chain(&public.routes) {
-        paths[route.path][route.method] = route.operation(&mut schemas);
+        paths[route.path][route.method.name()] = route.operation(&mut schemas);
     }
 
     for route in &public.routes {
-        paths[route.path][route.method]["security"] = json!([]);
+        paths[route.path][route.method.name()]["security"] = json!([]);
     }
 
     json!({
