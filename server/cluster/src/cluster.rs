@@ -10,10 +10,11 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use zooscope_system::clock::Clock;
 use zooscope_system::retention::RetentionClock;
 
+use crate::demand::Demand;
 use crate::mirror::{self, Mirror};
 use crate::options::Options;
 use crate::recorder::{IncidentListener, Monitor, Recorder};
-use crate::session_info::{self, Demand, QueryCounts, SessionPoller};
+use crate::session_info::{self, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.
 const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);

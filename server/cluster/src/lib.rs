@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod cluster;
+mod demand;
 mod mirror;
 mod options;
 mod recorder;
@@ -8,10 +9,11 @@ mod session_info;
 pub mod zookeeper;
 
 pub use cluster::{Cluster, Services};
+pub use demand::Demand;
 pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader};
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use recorder::{
     ContentionQuery, IncidentChange, IncidentListener, IncidentRecord, LockRecords, Monitor,
     Recorder,
 };
-pub use session_info::{Demand, QueryCounts, WATCHES_INTERVAL};
+pub use session_info::{QueryCounts, WATCHES_INTERVAL};

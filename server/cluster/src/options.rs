@@ -29,7 +29,7 @@ pub struct Options {
     pub four_letter_words: bool,
     /// When waiting and holding become findings.
     pub thresholds: Thresholds,
-    /// The declared recipes at the start. [`Mirror::declare`](crate::mirror::Mirror::declare) replaces them.
+    /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces them.
     pub declarations: Arc<Declarations>,
     /// How many events the journal keeps.
     pub journal_events: usize,

@@ -34,9 +34,9 @@ use zooscope_system::retention::RetentionClock;
 
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use self::writer::RecordingThread;
+use crate::demand::Demand;
 use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
-use crate::session_info::Demand;
 
 pub use contention::ContentionQuery;
 pub use incidents::IncidentRecord;

@@ -5,7 +5,6 @@
 //! read from `/zookeeper/config` with each query for sessions.
 
 mod admin_server;
-mod demand;
 mod ensemble;
 #[cfg(test)]
 mod fixtures;
@@ -29,12 +28,10 @@ use zooscope_model::{LockWatches, SessionReport};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 use zooscope_system::clock::ClockReading;
 
-pub use demand::Demand;
-
+use crate::demand::{Demand, RequestedInfo};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::zookeeper::Error;
-use demand::RequestedInfo;
 use ensemble::{Membership, PolledEnsemble};
 use merge::SessionMerger;
 use responses::{OwnerFilter, WatchFilter, belongs_to_lock};

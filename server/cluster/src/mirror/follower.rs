@@ -22,8 +22,8 @@ use super::rollback::has_older_znode;
 use super::throttle::ReadLimits;
 use super::updater::Updater;
 use super::{Mirror, Writer};
+use crate::demand::Demand;
 use crate::options::Options;
-use crate::session_info::Demand;
 use crate::zookeeper::{
     ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent,
 };

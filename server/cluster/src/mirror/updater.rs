@@ -17,7 +17,7 @@ use super::health::Health;
 use super::listings::{EVENT_DELAY, Listings, Reason};
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
-use crate::session_info::Demand;
+use crate::demand::Demand;
 use crate::zookeeper::{ChildWatch, ConnectionState, Error};
 
 /// The maximum number of paths that are read again at once.

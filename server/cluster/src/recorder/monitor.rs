@@ -21,9 +21,9 @@ use zooscope_system::retention::RetentionClock;
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
 use super::summary::SummaryDatabase;
+use crate::demand::Demand;
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::session_info::Demand;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);

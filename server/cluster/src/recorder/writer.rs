@@ -22,8 +22,8 @@ use zooscope_system::storage::create_private_folder;
 use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
+use crate::demand::Demand;
 use crate::mirror::Mirror;
-use crate::session_info::Demand;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that woke up for each revision would compete with the stream for a processor.

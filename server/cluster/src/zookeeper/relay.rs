@@ -23,13 +23,17 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_protocol::Zxid;
 use zooscope_system::error_chain;
 
-use self::handshake::{ConnectFailure, ServerStream};
+use self::handshake::ConnectFailure;
 use self::requests::forward_requests;
 use super::{ConnectOptions, Credentials, KerberosLogin, Server, srvr};
+
+type ServerStream = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// Applies to all steps together until a server has opened the session.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

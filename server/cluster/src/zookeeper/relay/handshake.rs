@@ -10,12 +10,11 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use tokio_util::either::Either;
 
-use super::{Upstream, read_frame, sasl, write_frame};
+use super::{ServerStream, Upstream, read_frame, sasl, write_frame};
 use crate::zookeeper::Server;
 use crate::zookeeper::kerberos::LoginError;
 
@@ -29,8 +28,6 @@ const MAX_RESPONSE_BYTES: usize = 256;
 const PROTOCOL_VERSION: [u8; 4] = [0; 4];
 /// Its position in a `ConnectResponse`.
 const SESSION_ID: Range<usize> = 8..16;
-
-pub(super) type ServerStream = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// Why a server has not opened a session.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,6 @@
 //! Carries the tokens of a Kerberos login in ZooKeeper's `sasl` requests, before the client gets the connection.
 
-use super::handshake::ServerStream;
-use super::{HEADER_BYTES, read_frame, with_length, write_frame};
+use super::{HEADER_BYTES, ServerStream, read_frame, with_length, write_frame};
 use crate::zookeeper::kerberos::{Exchange, LoginError};
 
 /// `ZooDefs.OpCode.sasl`

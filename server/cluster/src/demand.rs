@@ -33,14 +33,14 @@ struct Requests {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct RequestedInfo {
-    pub(super) sessions: bool,
+pub(crate) struct RequestedInfo {
+    pub(crate) sessions: bool,
     /// Locks whose watches are requested.
-    pub(super) locks: Vec<ZnodePath>,
+    pub(crate) locks: Vec<ZnodePath>,
     /// Watches that were reported earlier must be queried again.
-    pub(super) watches_since: Timestamp,
+    pub(crate) watches_since: Timestamp,
     /// Whether the owners of unreadable znodes must be queried again.
-    pub(super) owners: bool,
+    pub(crate) owners: bool,
 }
 
 impl Demand {
@@ -62,7 +62,7 @@ impl Demand {
     }
 
     /// Must be called before the mirror is read for the query, so that no request is lost.
-    pub(super) fn clear_owners_request(&self) {
+    pub(crate) fn clear_owners_request(&self) {
         self.0.requests.lock().owners = false;
     }
 
@@ -90,7 +90,7 @@ impl Demand {
         self.0.changed.notify_one();
     }
 
-    pub(super) fn current(&self, now: Instant) -> RequestedInfo {
+    pub(crate) fn current(&self, now: Instant) -> RequestedInfo {
         let mut requests = self.0.requests.lock();
         requests
             .locks
@@ -107,7 +107,7 @@ impl Demand {
         }
     }
 
-    pub(super) async fn wait_for_request(&self) {
+    pub(crate) async fn wait_for_request(&self) {
         self.0.changed.notified().await;
     }
 }
