@@ -355,13 +355,16 @@ fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
 
 /// The first answer that is not live, or else the older one.
 fn worse(earlier: Freshness, later: Freshness) -> Freshness {
-    match (earlier.is_live(), later.is_live()) {
-        (false, _) => earlier,
-        (true, false) => later,
-        (true, true) => Freshness {
-            age_ms: earlier.age_ms.max(later.age_ms),
-            ..earlier
-        },
+    if !earlier.is_live() {
+        return earlier;
+    }
+    if !later.is_live() {
+        return later;
+    }
+
+    Freshness {
+        age_ms: earlier.age_ms.max(later.age_ms),
+        ..earlier
     }
 }
 

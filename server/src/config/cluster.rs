@@ -319,7 +319,8 @@ fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), E
             "`principal`, `keytab`, `kdc` and `service` need scheme = \"kerberos\"",
         );
     }
-    let (Some(user), Some(password_file)) = (table.user, table.password_file) else {
+
+    let Some((user, password_file)) = table.user.zip(table.password_file) else {
         return invalid(key, "this scheme needs `user` and `password_file`");
     };
 
@@ -336,12 +337,9 @@ fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), E
 }
 
 fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Error> {
-    let (Some(principal), Some(keytab), None, None) = (
-        table.principal,
-        table.keytab,
-        table.user,
-        table.password_file,
-    ) else {
+    let has_password = table.user.is_some() || table.password_file.is_some();
+    let login = table.principal.zip(table.keytab);
+    let Some((principal, keytab)) = login.filter(|_| !has_password) else {
         return invalid(
             key,
             "Kerberos needs `principal` and `keytab`, and no `user` or `password_file`",

@@ -332,10 +332,12 @@ impl Follower {
         let chroot = self.options.access.connect.chroot();
         let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
             || error.reaction() == Reaction::Reconfigure;
-        let status = match (is_misconfigured, self.has_tree) {
-            (true, _) => ClusterStatus::Failed,
-            (false, true) => ClusterStatus::Stale,
-            (false, false) => ClusterStatus::Connecting,
+        let status = if is_misconfigured {
+            ClusterStatus::Failed
+        } else if self.has_tree {
+            ClusterStatus::Stale
+        } else {
+            ClusterStatus::Connecting
         };
 
         let sentence = match error {

@@ -375,7 +375,10 @@ impl<'a> Updater<'a> {
                 .insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
         }
 
-        let (Some(names), Some(directory)) = (names, self.writer.tree.get(&path)) else {
+        let Some(names) = names else {
+            return dirty.mark(path);
+        };
+        let Some(directory) = self.writer.tree.get(&path) else {
             return dirty.mark(path);
         };
 

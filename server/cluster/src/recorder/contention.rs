@@ -282,7 +282,8 @@ pub(super) fn contention_map(
         };
 
         let column = usize::try_from((row.get::<_, i64>(0)? - from) / width).unwrap_or(usize::MAX);
-        let (Some(lock), Some(sum)) = (lock, total.get_mut(column)) else {
+        let Some(lock) = lock else { continue };
+        let Some(sum) = total.get_mut(column) else {
             continue;
         };
 

@@ -148,7 +148,8 @@ impl RecordingFile {
             before,
             after,
         } = change;
-        let (row, Some(znode)) = (self.rows.get(path).copied(), after) else {
+        let row = self.rows.get(path).copied();
+        let Some(znode) = after else {
             let ended = self.rows.remove(path).map(|row| row.id);
             return ended.map(|id| self.end(id, at).map(|()| id)).transpose();
         };

@@ -218,8 +218,8 @@ fn read_znodes(
 
 /// The path of a znode from the first two columns: its directory and its name, which is empty for the root.
 fn read_path(row: &Row<'_>) -> rusqlite::Result<ZnodePath> {
-    let (directory, name): (Option<Vec<u8>>, String) = (row.get(0)?, row.get(1)?);
-    let directory = parse_path(directory).unwrap_or_default();
+    let name: String = row.get(1)?;
+    let directory = parse_path(row.get(0)?).unwrap_or_default();
     Ok(directory.child(&name).unwrap_or(directory))
 }
 

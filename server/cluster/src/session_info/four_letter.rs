@@ -332,8 +332,14 @@ mod tests {
     use super::*;
     use crate::session_info::fixtures;
 
-    /// Whether the parser of each word accepts the text.
-    fn accepted_by(text: &str) -> (bool, bool, bool) {
+    /// Whether the parser of each word accepts a text.
+    struct Acceptance {
+        connections: bool,
+        dump: bool,
+        watches: bool,
+    }
+
+    fn accepted_by(text: &str) -> Acceptance {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks: vec![ZnodePath::root()],
@@ -346,17 +352,21 @@ mod tests {
             watches.push_line(line);
         }
 
-        (
-            parse_connections(text).is_some(),
-            dump.finish().is_some(),
-            watches.finish().is_some(),
-        )
+        Acceptance {
+            connections: parse_connections(text).is_some(),
+            dump: dump.finish().is_some(),
+            watches: watches.finish().is_some(),
+        }
     }
 
     #[test]
     fn recorded_answers_parse_only_as_their_own_word() {
         for (name, text) in fixtures::read_all() {
-            let (connections, dump, watches) = accepted_by(&text);
+            let Acceptance {
+                connections,
+                dump,
+                watches,
+            } = accepted_by(&text);
             // `stat` lists the connections too, without their sessions.
             let listing = name.ends_with("4lw-cons.txt") || name.ends_with("4lw-stat.txt");
             assert_eq!(connections, listing, "{name}");

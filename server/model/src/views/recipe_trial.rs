@@ -28,8 +28,7 @@ pub fn trial(
         ..RecipeTrial::default()
     };
     for path in declarations.directories(&revision.tree) {
-        let (Some(znode), Some(declared)) = (revision.tree.get(&path), declarations.of(&path))
-        else {
+        let Some((znode, declared)) = revision.tree.get(&path).zip(declarations.of(&path)) else {
             continue;
         };
         // An ephemeral znode cannot have children.
