@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use zooscope_cluster::Mirror;
 use zooscope_model::Revision;
+use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
 use zooscope_protocol::api::{
     ApprovalBody, AuditDetail, AuditKind, AuditOutcome, ExecuteRequest, PlanBody,
@@ -408,7 +409,7 @@ impl ActionContext {
             Some(AuditOutcome::Refused) => {
                 let mut refusal = match last.detail.as_ref().and_then(Statement::fact) {
                     Some(AuditDetail::Refused { refusal }) => refusal.clone(),
-                    _ => transaction::not_committed(),
+                    _ => ExecutionRefusal::NotCommitted.into(),
                 };
                 refusal.edit_text(|text| self.visible_revision().redact_text(None, text));
 

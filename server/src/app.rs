@@ -9,14 +9,16 @@ use zooscope_cluster::{
     ChangeReceiver, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
 };
 use zooscope_model::Record;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditKind, JournalPage};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
     ContentionMap, Direction, LockTimeline, RecordedPeriod, RecordingGap,
 };
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat,
-    Timestamp, ZnodePath,
+    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, Role, Stat, Timestamp,
+    ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -220,19 +222,33 @@ impl VisibleCluster {
         self.cluster.unredacted.recorder().gap_at(at)
     }
 
-    /// Why the console shows no lock or queue at a path. `what` is `lock` or `queue`.
-    pub fn explain_missing(&self, what: &str, path: &ZnodePath) -> String {
-        let is_unreadable = self
-            .revision()
-            .record(path)
-            .is_some_and(|record| !record.readable);
-        if is_unreadable && self.visibility.can_see_data(path) {
-            format!(
-                "the console has no READ permission for `{path}`, so it cannot see whether it is a {what}"
-            )
+    /// Why the console shows no lock at a path.
+    pub fn missing_lock(&self, path: &ZnodePath) -> ReadRefusal {
+        let is_unreadable = self.is_unreadable(path);
+        let path = Verbatim::new(path.as_str());
+        if is_unreadable {
+            ReadRefusal::LockUnreadable { path }
         } else {
-            format!("no {what} is recognised at `{path}`")
+            ReadRefusal::NoSuchLock { path }
         }
+    }
+
+    /// Why the console shows no queue at a path.
+    pub fn missing_queue(&self, path: &ZnodePath) -> ReadRefusal {
+        let is_unreadable = self.is_unreadable(path);
+        let path = Verbatim::new(path.as_str());
+        if is_unreadable {
+            ReadRefusal::QueueUnreadable { path }
+        } else {
+            ReadRefusal::NoSuchQueue { path }
+        }
+    }
+
+    /// Whether an ACL, and not a mask, keeps the caller from the data.
+    fn is_unreadable(&self, path: &ZnodePath) -> bool {
+        let revision = self.revision();
+        let lacks_data = revision.record(path).is_some_and(|record| !record.readable);
+        lacks_data && self.visibility.can_see_data(path)
     }
 
     pub fn recorded_period(&self) -> RecordedPeriod {
@@ -263,8 +279,9 @@ impl VisibleCluster {
         limit: usize,
     ) -> Result<LockTimeline, Refusal> {
         let no_lock = || {
-            let detail = format!("no lock was recorded at `{lock}` in this time");
-            Refusal::new(RefusalCode::NoLock, detail)
+            Refusal::from(ReadRefusal::LockNotRecorded {
+                path: Verbatim::new(lock.as_str()),
+            })
         };
 
         // Otherwise a refusal because of too many clients would reveal a hidden lock.
@@ -290,10 +307,7 @@ impl VisibleCluster {
 
         let timeline = timeline.await.map_err(|error| {
             tracing::error!(%error, "cannot build the timeline of a lock");
-            Refusal::new(
-                RefusalCode::Internal,
-                "an internal error; see the server's log",
-            )
+            Refusal::from(RequestRefusal::InternalError)
         })?;
 
         let timeline = timeline.ok_or_else(no_lock)?;

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
+use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::action::{Confirmation, Prompt};
 use zooscope_protocol::api::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
@@ -75,8 +76,7 @@ pub enum AuditError {
 impl From<AuditError> for Refusal {
     fn from(error: AuditError) -> Self {
         tracing::error!(error = %error_chain(&error), "cannot use the audit log");
-        let detail = "the audit log cannot be written, so nothing was done; see the server's log";
-        Self::new(RefusalCode::NoAudit, detail)
+        ExecutionRefusal::AuditUnwritable.into()
     }
 }
 

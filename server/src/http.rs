@@ -39,8 +39,8 @@ use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
-use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::{ApprovalRequired, AuditEntry, UserBody};
 use zooscope_protocol::history::Incident;
 
@@ -438,14 +438,11 @@ pub fn ops_router(app: App) -> Router {
 }
 
 async fn unknown_route() -> Problem {
-    Problem::new(RefusalCode::NotFound, "the API has no such path")
+    RequestRefusal::UnknownRoute.into()
 }
 
 async fn method_not_allowed() -> Problem {
-    Problem::new(
-        RefusalCode::BadMethod,
-        "this path does not support this method",
-    )
+    RequestRefusal::UnsupportedMethod.into()
 }
 
 /// If a handler panics, only its request fails.

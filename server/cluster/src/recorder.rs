@@ -26,8 +26,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::Revision;
+use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 use zooscope_system::clock::Clock;
 use zooscope_system::error_chain;
 use zooscope_system::retention::RetentionClock;
@@ -265,10 +266,7 @@ impl Recorder {
             Ok(Some(records))
         });
 
-        let too_many = "too many clients in this time range; choose a shorter one";
-        let mut records = records
-            .await?
-            .ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))?;
+        let mut records = records.await?.ok_or(ReadRefusal::TooManyClients)?;
 
         // Reading may have found a damaged file.
         records.gaps = self.gaps(from, to);
@@ -297,30 +295,20 @@ impl Recorder {
     /// The file that describes a time.
     async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
         if at > self.clock.now() {
-            return Err(Refusal::new(
-                RefusalCode::BadRequest,
-                "`at` is in the future",
-            ));
+            return Err(ReadRefusal::TimeInFuture.into());
         }
         if !self.wait_until_written(at).await && !self.periods.lock().files.is_empty() {
-            return Err(Refusal::new(
-                RefusalCode::Busy,
-                "this moment is not recorded yet; try again",
-            ));
+            return Err(ReadRefusal::MomentNotWritten.into());
         }
 
         let periods = self.periods.lock();
         periods.file_at(at).cloned().ok_or_else(|| {
-            let detail = match periods.files.iter().map(|file| file.since).min() {
-                Some(since) if since <= at => "the recording of this time is damaged".to_owned(),
-                Some(since) => format!("nothing was recorded before {since:#}"),
-                None if self.limits.keep_days == 0 => {
-                    "nothing is recorded, because `history.keep_days` is 0 in the configuration"
-                        .to_owned()
-                }
-                None => "nothing has been recorded yet; try again in a moment".to_owned(),
-            };
-            Refusal::new(RefusalCode::BeforeHistory, detail)
+            Refusal::from(match periods.files.iter().map(|file| file.since).min() {
+                Some(since) if since <= at => ReadRefusal::RecordingDamaged,
+                Some(since) => ReadRefusal::BeforeRecording { since },
+                None if self.limits.keep_days == 0 => ReadRefusal::RecordingDisabled,
+                None => ReadRefusal::RecordingEmpty,
+            })
         })
     }
 
@@ -353,8 +341,7 @@ impl Recorder {
     ) -> Result<T, Refusal> {
         let failed = |error: &dyn std::error::Error| {
             tracing::error!(error = %error_chain(error), "cannot read the recording");
-            let detail = "the recording of this time cannot be read; see the server's log";
-            Refusal::new(RefusalCode::Internal, detail)
+            Refusal::from(ReadRefusal::RecordingUnreadable)
         };
 
         let permit = self

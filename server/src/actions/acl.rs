@@ -5,10 +5,11 @@ use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use sha1::{Digest as _, Sha1};
 use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::failpoint::reach;
-use super::transaction::{Commit, Failure, Verdict, not_committed, pipelined};
+use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
 use crate::telemetry::error_chain;
 use crate::zookeeper::{Error, SessionHandle};
@@ -112,14 +113,10 @@ pub(super) async fn resolve_acls(
     for change in changes {
         let refusal = match change.was_executed(session).await? {
             Some(true) => continue,
-            Some(false) => {
-                let detail = "the connection was lost before the ACL was replaced";
-                Refusal::new(RefusalCode::Unreachable, detail)
-            }
+            Some(false) => Refusal::from(ExecutionRefusal::AclNotReplaced),
             None => {
                 is_certain = false;
-                let detail = "the connection was lost, and the znode has changed since, so the result is unknown";
-                Refusal::new(RefusalCode::Changed, detail)
+                Refusal::from(ExecutionRefusal::AclOutcomeUnknown)
             }
         };
         skipped.push((change.znode.path.clone(), refusal));
@@ -131,7 +128,7 @@ pub(super) async fn resolve_acls(
             ..Commit::default()
         })
     } else if is_certain {
-        Err(not_committed().into())
+        Err(Failure::refused(ExecutionRefusal::NotCommitted))
     } else {
         Err(Failure::Undecidable)
     })
@@ -246,10 +243,7 @@ impl AclChange {
 }
 
 pub(super) fn acl_changed(path: &ZnodePath) -> Refusal {
-    Refusal::new(
-        RefusalCode::Changed,
-        format!("the ACL of `{path}` has changed since; look at it again"),
-    )
+    ExecutionRefusal::AclOutdated { path: path.into() }.into()
 }
 
 fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
@@ -278,10 +272,7 @@ fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
                 ..entry
             })
         }
-        _ => {
-            let detail = "the id of the scheme `password` must be `USER:PASSWORD`";
-            Err(Refusal::new(RefusalCode::BadRequest, detail))
-        }
+        _ => Err(RequestRefusal::InvalidPasswordId.into()),
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use futures::TryStreamExt as _;
 use zooscope_cluster::Mirror;
 use zooscope_model::{Revision, is_item_free, plan_following};
+use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{
     AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
@@ -19,8 +20,8 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, not_committed,
-    pipelined, read_acl, read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
+    read_znodes,
 };
 use crate::app::{App, MirroredCluster};
 use crate::audit::{
@@ -184,8 +185,7 @@ impl Execution {
     pub(super) async fn execute(&mut self, context: &ActionContext) -> Result<Verdict, Refusal> {
         let ActionContext { app, cluster, .. } = context;
         if app.config.read_only {
-            let detail = "this console was started with --read-only, so it cannot change anything";
-            return Err(Refusal::new(RefusalCode::ReadOnly, detail));
+            return Err(AccessRefusal::ReadOnlyMode.into());
         }
 
         reach("reviewed").await;
@@ -275,8 +275,7 @@ impl Execution {
                 audit_id = entry.audit_id,
                 "the permit does not cover the plan"
             );
-            let detail = "the permit is for other paths; nothing was done";
-            return Err(Failure::refused(RefusalCode::Internal, detail));
+            return Err(Failure::refused(ExecutionRefusal::PermitForOtherPaths));
         }
 
         if let Some(changes) = AclChange::all_of(plan) {
@@ -398,10 +397,10 @@ impl Execution {
             .save_snapshots(&self.entry.audit_id, snapshots)
             .await
             .map_err(|error| match error {
-                AuditError::TooLarge(_) => {
-                    let detail = format!("{error}, so it could not be restored; nothing was done");
-                    Failure::refused(RefusalCode::DataTooLarge, detail)
-                }
+                AuditError::TooLarge(path) => Failure::refused(ExecutionRefusal::TooLargeToSave {
+                    path: path.into(),
+                    max_kib: (ZnodeSnapshot::MAX_DATA_BYTES / 1024) as u64,
+                }),
                 error => Refusal::from(error).into(),
             })
     }
@@ -420,17 +419,15 @@ async fn wait_until_free(
     let timeout = deadline.saturating_duration_since(Instant::now());
     let revision = context.mirror.wait_for(timeout, is_free).await;
     if timeout.is_zero() || !is_free(&revision) {
-        let detail = format!(
-            "the item was not free within {} seconds, so nothing was done; try again, or stop the consumer first",
-            FREE_ITEM_TIMEOUT.as_secs()
-        );
-        return Err(Refusal::new(RefusalCode::Taken, detail));
+        return Err(ExecutionRefusal::ItemNeverFree {
+            seconds: FREE_ITEM_TIMEOUT.as_secs(),
+        }
+        .into());
     }
 
     let next = plan_following(&revision, context.name(), &plan.action)?;
     if next.digest != plan.digest {
-        let detail = "the item or its queue has changed, so nothing was done; plan again";
-        return Err(Refusal::new(RefusalCode::Changed, detail));
+        return Err(ExecutionRefusal::QueueChanged.into());
     }
     Ok(next)
 }
@@ -524,7 +521,7 @@ impl OpenAction {
             return Ok(if was_committed {
                 Ok(Commit::default())
             } else {
-                Err(not_committed().into())
+                Err(Failure::refused(ExecutionRefusal::NotCommitted))
             });
         }
 
@@ -545,10 +542,9 @@ impl OpenAction {
                 Err(error) => return Err(error),
             };
             if still_exists {
-                let detail = format!(
-                    "the connection was lost, and `{path}` still exists, so most likely nothing was done"
-                );
-                return Ok(Err(Failure::refused(RefusalCode::Unreachable, detail)));
+                return Ok(Err(Failure::refused(
+                    ExecutionRefusal::LikelyNotCommitted { path: path.into() },
+                )));
             }
         }
 

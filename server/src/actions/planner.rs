@@ -9,11 +9,10 @@ use zooscope_model::{
     Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, unchecked_locks,
     views,
 };
+use zooscope_protocol::action::refusal::{RequestRefusal, RestoreRefusal};
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::api::{AuditIdentity, AuditKind, AuditOutcome};
-use zooscope_protocol::{
-    Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, ZnodePath,
-};
+use zooscope_protocol::{Action, Plan, QueueKind, Refusal, Step, Timestamp, ZnodePath};
 
 use super::acl::{acl_changed, hash_passwords};
 use super::{ActionContext, check_live};
@@ -202,8 +201,7 @@ impl ActionContext {
                 let configured = containing_queue(revision, &dead_letter.target.path)
                     .and_then(|queue| self.app.config.dead_letters.directory_for(&queue));
                 if dead_letter.to.is_some() && dead_letter.to != configured {
-                    let detail = "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`";
-                    return Err(Refusal::new(RefusalCode::BadRequest, detail));
+                    return Err(RequestRefusal::DeadLetterDirectoryGiven.into());
                 }
 
                 Action::DeadLetter(DeadLetter {
@@ -217,10 +215,7 @@ impl ActionContext {
             }),
             Action::Batch(batch) => {
                 let resolve = |action: &Action| match action {
-                    Action::Batch(_) => {
-                        let detail = "a `batch` cannot contain another `batch`";
-                        Err(Refusal::new(RefusalCode::BadRequest, detail))
-                    }
+                    Action::Batch(_) => Err(RequestRefusal::BatchInBatch.into()),
                     action => self.resolve_defaults(revision, action),
                 };
 
@@ -241,18 +236,14 @@ impl ActionContext {
         restore: &Restore,
     ) -> Result<(Restoration, Vec<ZnodeSnapshot>), Refusal> {
         let audit = &self.app.audit;
-        let refusal = |detail: &str| Refusal::new(RefusalCode::NothingKept, detail);
         let action = audit.action(&restore.audit_id).await?;
-        let action =
-            action.ok_or_else(|| refusal("the audit log has no action with this `audit_id`"))?;
+        let action = action.ok_or(RestoreRefusal::ActionNotLogged)?;
         if action
             .lines
             .iter()
             .any(|entry| entry.cluster != self.name())
         {
-            return Err(refusal(
-                "this action was done in another cluster; restore it there",
-            ));
+            return Err(RestoreRefusal::ActionInOtherCluster.into());
         }
 
         if !action
@@ -260,18 +251,13 @@ impl ActionContext {
             .iter()
             .any(|entry| entry.outcome == Some(AuditOutcome::Done))
         {
-            return Err(refusal(
-                "this action was not done, so there is nothing to restore",
-            ));
+            return Err(RestoreRefusal::ActionNotDone.into());
         }
 
         let mut snapshots = audit.snapshots(&restore.audit_id).await?;
         snapshots.sort_by(|a, b| a.path.cmp(&b.path));
         let Some(first) = snapshots.first() else {
-            return Err(refusal(
-                "this action deleted nothing that can be restored: ephemeral znodes cannot be restored, and moved items still exist under \
-                 another name",
-            ));
+            return Err(RestoreRefusal::NothingSaved.into());
         };
 
         let plan = action.lines.iter().find_map(recorded_plan);
@@ -308,12 +294,10 @@ impl ActionContext {
             match entry.outcome {
                 Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
                 Some(AuditOutcome::Done) => {
-                    return Err(refusal("this was already restored; see the audit log"));
+                    return Err(RestoreRefusal::RestoredAlready.into());
                 }
                 _ => {
-                    return Err(refusal(
-                        "this is being restored right now, or the outcome is not known yet; see the audit log",
-                    ));
+                    return Err(RestoreRefusal::RestoreRunning.into());
                 }
             }
         }

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
 use zooscope_protocol::api::{AuditDetail, AuditEntry};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
-    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath, Zxid,
+    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
 
 use crate::audit::ZnodeSnapshot;
@@ -63,8 +65,8 @@ impl Commit {
 }
 
 impl Failure {
-    pub(super) fn refused(code: RefusalCode, detail: impl Into<String>) -> Self {
-        Refusal::new(code, detail).into()
+    pub(super) fn refused(reason: impl Into<Refusal>) -> Self {
+        Self::from(reason.into())
     }
 
     pub(super) fn with_path(self, path: &ZnodePath) -> Self {
@@ -76,13 +78,6 @@ impl Failure {
             other => other,
         }
     }
-}
-
-pub(super) fn not_committed() -> Refusal {
-    Refusal::new(
-        RefusalCode::Unreachable,
-        "the connection was lost before anything was changed; plan again",
-    )
 }
 
 impl From<Refusal> for Failure {
@@ -101,22 +96,15 @@ impl From<Error> for Failure {
             tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
         }
 
-        let (code, reason) = match error {
-            Error::NoNode => (
-                RefusalCode::Changed,
-                "the znode no longer exists".to_owned(),
-            ),
-            Error::BadVersion => (
-                RefusalCode::Changed,
-                "the znode changed at the last moment".to_owned(),
-            ),
-            Error::NoAuth => (
-                RefusalCode::NoAuth,
-                "the ACL does not allow the console to do this".to_owned(),
-            ),
-            error => (error.refusal_code(), error.to_string()),
-        };
-        Refusal::new(code, format!("{reason}; nothing was done")).into()
+        Self::refused(match error {
+            Error::NoNode => ExecutionRefusal::ZnodeVanished,
+            Error::BadVersion => ExecutionRefusal::VersionOutdated,
+            Error::NoAuth => ExecutionRefusal::AclForbids,
+            error => ExecutionRefusal::RequestFailed {
+                code: error.refusal_code(),
+                error: Verbatim::new(error.to_string()),
+            },
+        })
     }
 }
 
@@ -160,10 +148,7 @@ fn read_failure(path: &ZnodePath, error: Error) -> Failure {
         return Failure::from(error).with_path(path);
     }
 
-    let detail = format!(
-        "the console needs READ permission for `{path}` to check that it has not changed; nothing was done"
-    );
-    Failure::refused(RefusalCode::NoAuth, detail).with_path(path)
+    Failure::refused(ExecutionRefusal::ReadPermissionNeeded { path: path.into() }).with_path(path)
 }
 
 pub(super) fn verify_identity(
@@ -175,10 +160,7 @@ pub(super) fn verify_identity(
         return Ok(());
     }
     let path = &znode.path;
-    let detail = format!(
-        "`{path}` has changed since the plan (another czxid, owner or version); nothing was done"
-    );
-    Err(Failure::refused(RefusalCode::Changed, detail).with_path(path))
+    Err(Failure::refused(ExecutionRefusal::IdentityChanged { path: path.into() }).with_path(path))
 }
 
 /// Sends a few requests at a time. The results are in the order of the requests.
@@ -316,9 +298,9 @@ impl Transaction {
                         _ => snapshot(path, expected)?.data.clone(),
                     };
                     if verified(path)?.data == data {
-                        let detail =
-                            format!("`{path}` already has this data, so nothing was written");
-                        return Err(Failure::refused(RefusalCode::SameData, detail));
+                        return Err(Failure::refused(ExecutionRefusal::DataIdentical {
+                            path: path.into(),
+                        }));
                     }
 
                     push(Write::Data(path.clone(), *version, data));
@@ -423,10 +405,10 @@ impl Transaction {
         if size <= MAX_REQUEST_BYTES {
             return Ok(());
         }
-        let detail = format!(
-            "the transaction would have {size} bytes, and ZooKeeper accepts {MAX_REQUEST_BYTES}; nothing was done"
-        );
-        Err(Failure::refused(RefusalCode::DataTooLarge, detail))
+        Err(Failure::refused(ExecutionRefusal::TransactionTooLarge {
+            bytes: size as u64,
+            max_bytes: MAX_REQUEST_BYTES as u64,
+        }))
     }
 }
 
@@ -477,11 +459,7 @@ fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure>
         return Ok(());
     }
 
-    let detail = format!(
-        "the console cannot read the complete ACL of `{path}`, which the new znode needs; give the console ADMIN permission there. \
-         Nothing was done"
-    );
-    Err(Failure::refused(RefusalCode::NoAuth, detail).with_path(path))
+    Err(Failure::refused(ExecutionRefusal::AclIncomplete { path: path.into() }).with_path(path))
 }
 
 /// The data of the znode that records where a dead letter comes from. Long reasons are cut.
@@ -511,9 +489,8 @@ fn dead_letter_origin(
 
         let length = origin.reason.chars().count();
         if length <= 2 {
-            let detail = "the path of the item is too long; nothing was done";
             return Err(
-                Failure::refused(RefusalCode::DataTooLarge, detail).with_path(&item.expected.path)
+                Failure::refused(ExecutionRefusal::OriginTooLong).with_path(&item.expected.path)
             );
         }
 
@@ -532,26 +509,25 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
     for _ in 0..5 {
         let (data, stat) = session.data(path).await?;
         if stat.czxid != czxid {
-            let detail =
-                format!("`{path}` was deleted and created again since the plan; nothing was done");
-            return Err(Failure::refused(RefusalCode::Changed, detail));
+            return Err(Failure::refused(ExecutionRefusal::ParentRecreated {
+                path: path.into(),
+            }));
         }
 
         match session.set_data(path, &data, stat.version).await {
             Ok(stat) => return Ok(Write::Check(path.clone(), stat.version)),
             Err(Error::BadVersion) => {}
             Err(Error::NoAuth) => {
-                let detail = format!(
-                    "the console needs WRITE permission for `{path}` to make sure that it deletes the right znode; give it the \
-                     permission, or delete the znode with ZooKeeper's own client"
-                );
-                return Err(Failure::refused(RefusalCode::NoAuth, detail));
+                return Err(Failure::refused(ExecutionRefusal::WritePermissionNeeded {
+                    path: path.into(),
+                }));
             }
             Err(error) => return Err(error.into()),
         }
     }
-    let detail = format!("other clients write to `{path}` all the time; nothing was done");
-    Err(Failure::refused(RefusalCode::Changed, detail))
+    Err(Failure::refused(ExecutionRefusal::ParentBusy {
+        path: path.into(),
+    }))
 }
 
 /// The item that a step is about. The lock of an item has the same name as the item.
@@ -581,42 +557,36 @@ fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
     | Write::Delete(path, _)
     | Write::Data(path, ..)
     | Write::Create { path, .. }) = write;
-    let (code, reason) = match (write, error) {
-        (Write::Create { .. }, Error::NodeExists) if matches!(step, Some(Step::TryLock { .. })) => {
-            (RefusalCode::Taken, format!("a consumer has taken the item (`{path}` exists)"))
-        }
-        (Write::Create { mode: CreateMode::Sequential, .. }, Error::NodeExists) => (
-            RefusalCode::NotAllowed,
-            format!(
-                "ZooKeeper has no sequence number left for `{path}`, because the directory has had 2,147,483,647 children; delete and \
-                 create the directory while nobody uses it"
-            ),
-        ),
-        (Write::Create { .. }, Error::NodeExists) => {
-            (RefusalCode::Exists, format!("`{path}` already exists"))
-        }
-        (_, Error::NoNode | Error::BadVersion) => {
-            (RefusalCode::Changed, format!("`{path}` changed at the last moment"))
-        }
-        (_, Error::NoAuth) => {
-            (RefusalCode::NoAuth, format!("the ACL does not allow the console to write to `{path}`"))
-        }
-        (_, Error::NotEmpty) => (RefusalCode::NotEmpty, format!("`{path}` has a new child")),
-        (Write::Create { mode: CreateMode::Ttl(_), .. }, Error::Unsupported) => (
-            RefusalCode::NotAllowed,
-            "a TTL needs ZooKeeper 3.5 or newer, with `extendedTypesEnabled=true` in its configuration"
-                .to_owned(),
-        ),
-        (Write::Create { mode: CreateMode::Container, .. }, Error::Unsupported) => {
-            (RefusalCode::NotAllowed, "containers need ZooKeeper 3.5 or newer".to_owned())
-        }
-        (_, error) => (error.refusal_code(), format!("`{path}`: {error}")),
+    let path = path.into();
+    let mode = match write {
+        Write::Create { mode, .. } => Some(mode),
+        _ => None,
     };
-    Refusal::new(code, format!("{reason}; nothing was done"))
+    let is_try_lock = matches!(step, Some(Step::TryLock { .. }));
+
+    let reason = match (mode, error) {
+        (Some(_), Error::NodeExists) if is_try_lock => TransactionRefusal::TakenAtCommit { path },
+        (Some(CreateMode::Sequential), Error::NodeExists) => {
+            TransactionRefusal::SequenceExhausted { path }
+        }
+        (Some(_), Error::NodeExists) => TransactionRefusal::ExistsAtCommit { path },
+        (_, Error::NoNode | Error::BadVersion) => TransactionRefusal::ChangedAtCommit { path },
+        (_, Error::NoAuth) => TransactionRefusal::WriteForbidden { path },
+        (_, Error::NotEmpty) => TransactionRefusal::NewChildAtCommit { path },
+        (Some(CreateMode::Ttl(_)), Error::Unsupported) => TransactionRefusal::TtlUnsupported,
+        (Some(CreateMode::Container), Error::Unsupported) => {
+            TransactionRefusal::ContainerUnsupported
+        }
+        (_, error) => TransactionRefusal::WriteFailed {
+            path,
+            code: error.refusal_code(),
+            error: Verbatim::new(error.to_string()),
+        },
+    };
+    reason.into()
 }
 
 /// A step uses a znode that the plan doesn't identify.
 pub(super) fn missing_identity() -> Failure {
-    let detail = "the plan does not identify all of its znodes; nothing was done";
-    Failure::refused(RefusalCode::Internal, detail)
+    Failure::refused(ExecutionRefusal::IdentityMissing)
 }

@@ -1,4 +1,6 @@
+use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::api::AuditIdentity;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, Zxid};
 
 use super::*;
@@ -67,7 +69,7 @@ async fn record_refusal(audit: &AuditLog, action: &AuditEntry, detail: &str) {
 }
 
 fn denial() -> Refusal {
-    Refusal::new(RefusalCode::BadLogin, "wrong name or password")
+    SignInRefusal::WrongPassword.into()
 }
 
 fn snapshot(path: &str) -> ZnodeSnapshot {

@@ -12,8 +12,9 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_protocol::{Refusal, RefusalCode};
 
 use super::oidc::Provider;
 use super::password::{MAX_PASSWORD_BYTES, Verifier};
@@ -321,8 +322,7 @@ impl Authenticator {
         let session = cookie_value(headers, &self.cookies.session_name());
         if self.mode != AuthMode::None && headers.contains_key(AUTHORIZATION) {
             if session.is_some() {
-                let detail = "send either a token or a session cookie, not both";
-                return Err(Refusal::new(RefusalCode::NotSignedIn, detail));
+                return Err(SignInRefusal::TokenAndCookie.into());
             }
             return self.authenticate_token(headers, address).map(Some);
         }
@@ -362,12 +362,7 @@ impl Authenticator {
             .and_then(|key| auth.tokens.get(&key))
             .filter(|token| token.expires > clock::now());
 
-        let token = token.ok_or_else(|| {
-            Refusal::new(
-                RefusalCode::NotSignedIn,
-                "the token is unknown or has expired",
-            )
-        })?;
+        let token = token.ok_or(SignInRefusal::TokenUnknown)?;
 
         let subject = format!("token:{}", token.name);
         let principal = Principal::new(AuthMode::Token, subject, &token.name, token.role, address);
@@ -422,12 +417,11 @@ impl Authenticator {
         address: IpAddr,
     ) -> Result<Principal, Refusal> {
         let Some(verifier) = &self.verifier else {
-            let detail = format!("password login is disabled; `auth.mode` is {}", self.mode);
-            return Err(Refusal::new(RefusalCode::BadRequest, detail));
+            return Err(SignInRefusal::PasswordsDisabled { mode: self.mode }.into());
         };
 
         // The answer must not reveal whether the user exists.
-        let wrong = || Refusal::new(RefusalCode::BadLogin, "wrong name or password");
+        let wrong = || Refusal::from(SignInRefusal::WrongPassword);
         if name.is_empty()
             || name.len() > 128
             || password.is_empty()
@@ -437,11 +431,9 @@ impl Authenticator {
         }
 
         self.throttle.check(name, address).map_err(|wait| {
-            let detail = format!(
-                "too many wrong passwords; try again in {} s",
-                wait.as_secs() + 1
-            );
-            Refusal::new(RefusalCode::TooMany, detail)
+            SignInRefusal::TooManyWrongPasswords {
+                wait_seconds: wait.as_secs() + 1,
+            }
         })?;
 
         let role_checked_at = Instant::now();
@@ -456,10 +448,7 @@ impl Authenticator {
             .await
             .map_err(|_| {
                 self.throttle.undo_failure(name, address);
-                Refusal::new(
-                    RefusalCode::Busy,
-                    "too many users sign in at once; try again in a moment",
-                )
+                SignInRefusal::TooManySignIns
             })?;
 
         let user = user.filter(|_| is_correct).ok_or_else(wrong)?;

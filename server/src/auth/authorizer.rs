@@ -6,10 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::{Plan, Refusal, Step, ZnodePath};
 
 use super::Principal;
 use super::freeze::FreezeSwitch;
@@ -165,29 +167,23 @@ impl Authorizer {
                     .iter()
                     .find_map(|path| policy.denial_reason(role, permission, cluster, path));
                 if let Some(reason) = denial {
-                    return Err(forbidden(reason));
+                    return Err(reason.into());
                 }
                 continue;
             }
             if paths.is_empty() {
-                check_role(permission, role).map_err(forbidden)?;
+                check_role(permission, role)?;
                 continue;
             }
 
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
                     // Without the role, the answer must be the same for hidden and for missing paths.
-                    check_role(permission, role).map_err(forbidden)?;
-                    return Err(forbidden(format!(
-                        "the role {role} cannot see all paths that this affects"
-                    )));
+                    check_role(permission, role)?;
+                    return Err(AccessRefusal::PathsHidden { role }.into());
                 }
 
-                requirements.merge(
-                    &policy
-                        .check(role, permission, cluster, path)
-                        .map_err(forbidden)?,
-                );
+                requirements.merge(&policy.check(role, permission, cluster, path)?);
             }
 
             if permission.writes() {
@@ -258,13 +254,16 @@ impl Authorizer {
             Some((denied, path))
         });
 
-        let Some((name, path)) = denied else {
+        let Some((permission, path)) = denied else {
             return Ok(());
         };
 
-        let detail =
-            format!("{warning} A `[[policy]]` for `{path}` can allow `{name}` by its name");
-        Err(Refusal::new(RefusalCode::NotAllowed, detail))
+        Err(AccessRefusal::NotAllowedByName {
+            warning: Box::new(warning.clone()),
+            path: path.into(),
+            permission: *permission,
+        }
+        .into())
     }
 
     /// Refuses to move an item to a dead letter directory in which more roles could see it. Rules for a queue cover its default directory,
@@ -283,11 +282,10 @@ impl Authorizer {
             return Ok(());
         };
 
-        let detail = format!(
-            "data of this queue is hidden from some roles, and would be visible to them in `{directory}`; add a `[[policy]]` or `[[mask]]` \
-             for `{directory}/**` to the configuration first"
-        );
-        Err(Refusal::new(RefusalCode::NotAllowed, detail))
+        Err(AccessRefusal::DeadLetterExposed {
+            directory: directory.into(),
+        }
+        .into())
     }
 
     /// Checks whether a user has all permissions at some path of a cluster. Without them, the user gets no details about an action.
@@ -320,10 +318,7 @@ impl Authorizer {
     ) -> Result<Permit, Refusal> {
         let requirements = self.check(principal, permissions, paths, cluster)?;
         if requirements.reason && justification.reason.trim().is_empty() {
-            return Err(Refusal::new(
-                RefusalCode::NoReason,
-                "this action needs a `reason`",
-            ));
+            return Err(AccessRefusal::ReasonRequired.into());
         }
 
         for pattern in &requirements.tickets {
@@ -331,28 +326,27 @@ impl Authorizer {
                 .ticket
                 .is_some_and(|ticket| glob_matches(pattern, ticket.trim()))
             {
-                let detail = format!("this action needs a `ticket` of the form {pattern}");
-                return Err(Refusal::new(RefusalCode::NoTicket, detail));
+                return Err(AccessRefusal::TicketRequired {
+                    pattern: Verbatim::new(pattern),
+                }
+                .into());
             }
         }
 
         if requirements.typed_confirmation && !justification.confirmed {
-            let detail = "type the confirmation to execute this action; nothing was done";
-            return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
+            return Err(AccessRefusal::ConfirmationRequired.into());
         }
         if let Some(max_age) = requirements.step_up
             && !principal.authenticated_within(max_age)
         {
-            let detail = format!(
-                "this action needs a login within the last {} s; enter your password again (POST /api/v1/session/step-up) or sign in again",
-                max_age.as_secs()
-            );
-            return Err(Refusal::new(RefusalCode::StepUp, detail));
+            return Err(AccessRefusal::StepUpRequired {
+                max_age_seconds: max_age.as_secs(),
+            }
+            .into());
         }
 
         if requirements.approvals > 0 && !justification.approved {
-            let detail = "this action needs the approval of another person";
-            return Err(Refusal::new(RefusalCode::NeedsApproval, detail));
+            return Err(AccessRefusal::ApprovalRequired.into());
         }
 
         self.rate_limiter
@@ -378,8 +372,7 @@ impl Authorizer {
         } = permit;
         let requirements = |paths| self.check(principal, permissions, paths, cluster);
         if requirements(&paths)? != requirements(before)? {
-            let detail = "different rules apply to the item's current path; plan the action again";
-            return Err(forbidden(detail.to_owned()));
+            return Err(AccessRefusal::RulesDiffer.into());
         }
 
         Ok(Permit {
@@ -394,23 +387,19 @@ impl Authorizer {
             return Ok(());
         }
         if self.read_only {
-            let detail = "read-only mode: actions are disabled";
-            return Err(Refusal::new(RefusalCode::ReadOnly, detail));
+            return Err(AccessRefusal::ReadOnlyMode.into());
         }
         let Some(frozen) = self.freeze.frozen() else {
             return Ok(());
         };
 
-        let detail = format!(
-            "{} froze all actions at {} ({}); an administrator can unfreeze them",
-            frozen.by, frozen.at, frozen.reason
-        );
-        Err(Refusal::new(RefusalCode::Frozen, detail))
+        Err(AccessRefusal::ActionsFrozen {
+            by: Verbatim::new(&frozen.by),
+            at: frozen.at,
+            reason: Verbatim::new(&frozen.reason),
+        }
+        .into())
     }
-}
-
-fn forbidden(detail: String) -> Refusal {
-    Refusal::new(RefusalCode::Forbidden, detail)
 }
 
 /// Counts actions per user and rule, so that new connections or sessions don't raise a limit.
@@ -446,13 +435,12 @@ impl RateLimiter {
                 .filter(|_| times.len() >= limit.max_actions as usize)
             {
                 let wait = limit.period - now.duration_since(*first);
-                let max_actions = limit.max_actions;
-                let period = limit.period.as_secs();
-                let detail = format!(
-                    "the limit is {max_actions} actions in {period} s; try again in {} s",
-                    wait.as_secs() + 1
-                );
-                return Err(Refusal::new(RefusalCode::TooMany, detail));
+                return Err(AccessRefusal::RateExceeded {
+                    max_actions: limit.max_actions,
+                    period_seconds: limit.period.as_secs(),
+                    wait_seconds: wait.as_secs() + 1,
+                }
+                .into());
             }
         }
 
@@ -480,6 +468,7 @@ impl RateLimiter {
 #[cfg(test)]
 mod tests {
     use strum::IntoEnumIterator as _;
+    use zooscope_protocol::RefusalCode;
     use zooscope_protocol::Role::{self, Admin, Operator, Viewer};
 
     use super::*;

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strum::IntoEnumIterator as _;
+use zooscope_protocol::action::refusal::AccessRefusal;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{PathPattern, Role, ZnodePath, api};
 
@@ -122,7 +124,7 @@ impl Policy {
         permission: Permission,
         cluster: &str,
         path: &ZnodePath,
-    ) -> Result<Requirements, String> {
+    ) -> Result<Requirements, AccessRefusal> {
         if let Some(why) = self.denial_reason(role, permission, cluster, path) {
             return Err(why);
         }
@@ -135,10 +137,12 @@ impl Policy {
             None => check_role(permission, role)?,
             Some(rule) if rule.allows(role, permission) => {}
             Some(rule) => {
-                let path = &rule.path;
-                return Err(format!(
-                    "the rule for `{path}` does not allow `{permission}` to the role {role}"
-                ));
+                let rule = Verbatim::new(rule.path.to_string());
+                return Err(AccessRefusal::RuleDoesNotAllow {
+                    rule,
+                    permission,
+                    role,
+                });
             }
         }
 
@@ -186,13 +190,15 @@ impl Policy {
         permission: Permission,
         cluster: &str,
         path: &ZnodePath,
-    ) -> Option<String> {
+    ) -> Option<AccessRefusal> {
         let mut rules = self.rules.iter().filter(|rule| rule.matches(cluster, path));
         let rule = rules.find(|rule| rule.denies(role, permission))?;
-        Some(format!(
-            "the rule for `{}` denies `{}` to the role {role}",
-            rule.path, permission
-        ))
+        let rule = Verbatim::new(rule.path.to_string());
+        Some(AccessRefusal::RuleDenies {
+            rule,
+            permission,
+            role,
+        })
     }
 
     /// Whether a rule allows this at some path of a cluster.
@@ -251,14 +257,16 @@ impl Policy {
 }
 
 /// Compares with the default role. The refusal is always the same, so it doesn't reveal whether a rule for a hidden path exists.
-pub(super) fn check_role(permission: Permission, role: Role) -> Result<(), String> {
+pub(super) fn check_role(permission: Permission, role: Role) -> Result<(), AccessRefusal> {
     let needed = permission.min_role();
     if role >= needed {
         return Ok(());
     }
-    Err(format!(
-        "`{permission}` needs the role {needed}; yours is {role}"
-    ))
+    Err(AccessRefusal::RoleTooLow {
+        permission,
+        role,
+        needed,
+    })
 }
 
 #[cfg(test)]

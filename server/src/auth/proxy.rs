@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use axum::http::HeaderMap;
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 use zooscope_protocol::auth::AuthMode;
-use zooscope_protocol::{Refusal, RefusalCode};
 
 use super::settings::{Proxy, contains_address};
 use super::{Principal, single_header};
@@ -23,9 +24,8 @@ pub(super) fn authenticate(
         config.groups_header.as_ref(),
         Some(&config.secret_header),
     ];
-    let refused = |detail: &str| Err(Refusal::new(RefusalCode::NotSignedIn, detail));
     if !contains_address(&config.from, peer) {
-        return refused("this console can only be reached through its proxy");
+        return Err(OriginRefusal::ProxyBypassed.into());
     }
 
     // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
@@ -36,26 +36,24 @@ pub(super) fn authenticate(
     };
 
     if names.into_iter().flatten().any(has_lookalike) {
-        return refused(
-            "the request has a header that resembles the proxy's; make the proxy remove it",
-        );
+        return Err(OriginRefusal::ProxyHeaderLookalike.into());
     }
 
     let read = |name: &String| single_header(headers, name).map(str::trim);
     if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(secret)) {
-        return refused("the request lacks the proxy's secret");
+        return Err(OriginRefusal::ProxySecretMissing.into());
     }
     let Some(user) = read(&config.user_header).filter(|user| !user.is_empty()) else {
-        return refused("the proxy must name exactly one user");
+        return Err(OriginRefusal::ProxyUserMissing.into());
     };
     if user.len() > MAX_USER_BYTES || user.contains(',') || user.chars().any(char::is_control) {
-        return refused("the proxy sent an invalid user name");
+        return Err(OriginRefusal::ProxyUserInvalid.into());
     }
 
     let groups: BTreeSet<String> = match &config.groups_header {
         Some(name) if headers.contains_key(name.as_str()) => {
             let Some(line) = read(name) else {
-                return refused("the proxy sent two headers with groups");
+                return Err(OriginRefusal::ProxyGroupsAmbiguous.into());
             };
             line.split(',')
                 .map(|group| group.trim().to_owned())
@@ -65,8 +63,7 @@ pub(super) fn authenticate(
         _ => BTreeSet::new(),
     };
     let Some((role, approver)) = config.roles.highest_role(user, &groups) else {
-        let detail = "you have no role here; see `auth.proxy.roles` in the configuration";
-        return Err(Refusal::new(RefusalCode::Forbidden, detail));
+        return Err(SignInRefusal::NoProxyRole.into());
     };
 
     let principal = Principal::new(

@@ -8,12 +8,13 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use strum::IntoEnumIterator as _;
+use zooscope_protocol::Action;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::{
     ApprovalRequired, AuditDetail, AuditKind, ExecuteRequest, FreezeBody, PermissionBody,
     PermissionsBody, PlanBody, UserBody,
 };
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Action, RefusalCode};
 
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, PathQuery, Query, parse_path};
 use super::{Problem, health};
@@ -103,10 +104,7 @@ pub(super) async fn freeze(
 ) -> Result<Json<UserBody>, Problem> {
     let reason = reason.trim().to_owned();
     if !(3..=500).contains(&reason.chars().count()) {
-        return Err(Problem::new(
-            RefusalCode::NoReason,
-            "give a `reason` of 3 to 500 characters",
-        ));
+        return Err(RequestRefusal::InvalidReason.into());
     }
 
     let (permission, detail) = {

@@ -6,8 +6,10 @@ use axum::Json;
 use axum::extract::{Path, State};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
-use zooscope_protocol::{Bytes, RefusalCode, Timestamp};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Bytes, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
@@ -53,9 +55,7 @@ pub(super) async fn page(
     Query(query): Query<AuditQuery>,
 ) -> Result<Json<AuditPage>, Problem> {
     if query.format.is_some() {
-        return Err(Problem::bad_request(
-            "`format` is only valid for /api/v1/audit/export",
-        ));
+        return Err(RequestRefusal::FormatOutsideExport.into());
     }
 
     let limit = parse_limit(query.limit, 100)?;
@@ -77,12 +77,7 @@ pub(super) async fn action(
     principal: Principal,
     Path(id): Path<String>,
 ) -> Result<Json<AuditAction>, Problem> {
-    let not_found = || {
-        Problem::new(
-            RefusalCode::NotFound,
-            "the audit log has no action with this id",
-        )
-    };
+    let not_found = || Problem::from(ReadRefusal::NoSuchAuditAction);
 
     if id.len() > 64 {
         return Err(not_found());
@@ -141,9 +136,12 @@ fn own_subject(app: &App, principal: &Principal) -> Option<String> {
 
 fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<Filter, Problem> {
     let text = |key: &str, value: Option<String>| match value {
-        Some(text) if text.chars().count() > MAX_FILTER_CHARS => Err(Problem::bad_request(
-            format!("`{key}` must have at most {MAX_FILTER_CHARS} characters"),
-        )),
+        Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
+            Err(RequestRefusal::ParameterTooLong {
+                name: Verbatim::new(key),
+                max_chars: MAX_FILTER_CHARS as u64,
+            })
+        }
         value => Ok(value.filter(|text| !text.is_empty())),
     };
 
@@ -153,19 +151,15 @@ fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<F
         .flat_map(|kinds| kinds.split(','))
         .map(str::parse)
         .collect();
-    let kinds = kinds.map_err(|_| {
-        Problem::bad_request(
-            "`kind` must be one or more kinds of entries, for example release,requeue",
-        )
-    })?;
+    let kinds = kinds.map_err(|_| RequestRefusal::InvalidAuditKind)?;
 
     let outcome = text("outcome", query.outcome)?.map(|name| match name.as_str() {
         "open" => Ok(OutcomeFilter::Open),
         name => name.parse().map(OutcomeFilter::Is),
     });
-    let outcome = outcome.transpose().map_err(|_| {
-        Problem::bad_request("`outcome` must be done, refused, unknown, denied or open")
-    })?;
+    let outcome = outcome
+        .transpose()
+        .map_err(|_| RequestRefusal::InvalidAuditOutcome)?;
 
     Ok(Filter {
         after: query.after,
@@ -190,8 +184,5 @@ fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<F
 
 fn read_error(error: &AuditError) -> Problem {
     tracing::error!(error = %error_chain(error), "the audit log cannot be read");
-    Problem::new(
-        RefusalCode::NoAudit,
-        "the audit log cannot be read; see the server's log",
-    )
+    ReadRefusal::AuditUnreadable.into()
 }

@@ -7,7 +7,9 @@ use axum::response::Response;
 use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_protocol::action::refusal::StreamRefusal;
 use zooscope_protocol::api::{ClusterBody, JournalPage};
+use zooscope_protocol::fact::Verbatim;
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
@@ -53,9 +55,8 @@ pub(super) async fn stream(
     request: Request,
 ) -> Result<Response, Problem> {
     stream::upgrade(app, streams, principal, request).map_err(|error| {
-        let detail = format!(
-            "this address is a WebSocket stream, but the request is not a handshake: {error}"
-        );
-        Problem::bad_request(detail)
+        Problem::from(StreamRefusal::NoHandshake {
+            error: Verbatim::new(error.to_string()),
+        })
     })
 }

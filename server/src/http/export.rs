@@ -15,9 +15,10 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use zooscope_protocol::action::refusal::{OriginRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::{
-    AclEntry, Bytes, ClusterStatus, RefusalCode, RevisionId, SessionId, Timestamp, ZnodePath,
+    AclEntry, Bytes, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath,
 };
 
 use super::Problem;
@@ -111,8 +112,7 @@ pub(super) async fn export(
         .get("sec-fetch-site")
         .is_some_and(|site| site == "cross-site")
     {
-        let detail = "exports must be started from the console's own site";
-        return Err(Problem::new(RefusalCode::ForeignRequest, detail));
+        return Err(OriginRefusal::ForeignExport.into());
     }
 
     let path = parse_path(&query.path)?;
@@ -122,20 +122,17 @@ pub(super) async fn export(
         revision.info().status,
         ClusterStatus::Live | ClusterStatus::ReadOnly
     ) {
-        let detail = "the mirror may be out of date; see the status of the cluster";
-        return Err(Problem::new(RefusalCode::NotLive, detail));
+        return Err(ReadRefusal::MirrorOutdated.into());
     }
     if revision.record(&path).is_none() {
         return Err(no_node(&path));
     }
 
     let app = &context.app;
-    let permit = app.exports.acquire(Some(()), MAX_EXPORTS).ok_or_else(|| {
-        Problem::new(
-            RefusalCode::Busy,
-            "too many exports are running; try again when one has ended",
-        )
-    })?;
+    let permit = app
+        .exports
+        .acquire(Some(()), MAX_EXPORTS)
+        .ok_or(RequestRefusal::TooManyExports)?;
 
     let znodes = revision.descendants(&path) + 1;
     let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);

@@ -11,7 +11,9 @@ use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use zooscope_protocol::{RefusalCode, Timestamp, View, ZnodePath};
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Timestamp, View, ZnodePath};
 
 use super::Problem;
 use super::middleware::RequestIdentity;
@@ -47,8 +49,11 @@ pub(super) struct TimeQuery {
 }
 
 pub(super) fn parse_path(text: &str) -> Result<ZnodePath, Problem> {
-    ZnodePath::parse(text)
-        .map_err(|error| Problem::new(RefusalCode::BadPath, format!("`path`: {error}")))
+    ZnodePath::parse(text).map_err(|error| {
+        Problem::from(RequestRefusal::InvalidPath {
+            error: Verbatim::new(error.to_string()),
+        })
+    })
 }
 
 pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Problem> {
@@ -56,10 +61,10 @@ pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Pro
     if (1..=View::MAX_ROWS).contains(&limit) {
         Ok(limit as usize)
     } else {
-        Err(Problem::bad_request(format!(
-            "`limit` must be 1 to {}",
-            View::MAX_ROWS
-        )))
+        Err(RequestRefusal::InvalidLimit {
+            max: View::MAX_ROWS,
+        }
+        .into())
     }
 }
 
@@ -83,12 +88,12 @@ impl FromRequestParts<App> for ClusterContext {
         let Path(Params { cluster }) = parts
             .extract::<Path<Params>>()
             .await
-            .map_err(|_| Problem::bad_request("the cluster is missing from the path"))?;
+            .map_err(|_| RequestRefusal::NoClusterInPath)?;
 
         let unknown = || {
-            let detail =
-                format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
-            Problem::new(RefusalCode::UnknownCluster, detail)
+            Problem::from(ReadRefusal::NoSuchCluster {
+                cluster: Verbatim::new(&cluster),
+            })
         };
 
         let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
@@ -146,9 +151,11 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
         let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
-        query
-            .map(|query| Self(query.0))
-            .map_err(|rejection| Problem::bad_request(rejection.body_text()))
+        query.map(|query| Self(query.0)).map_err(|rejection| {
+            Problem::from(RequestRefusal::InvalidQuery {
+                error: Verbatim::new(rejection.body_text()),
+            })
+        })
     }
 }
 
@@ -176,19 +183,21 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
         let (head, body) = request.into_parts();
         let Some(body) = read_limited(body, MAX_BYTES).await else {
-            return Err(Problem::new(
-                RefusalCode::TooLarge,
-                format!("the body exceeds {MAX_BYTES} bytes"),
-            ));
+            return Err(RequestRefusal::BodyTooLarge {
+                max_bytes: MAX_BYTES as u64,
+            }
+            .into());
         };
 
         match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
             Ok(Json(body)) => Ok(Self(body)),
-            Err(JsonRejection::MissingJsonContentType(rejection)) => Err(Problem::new(
-                RefusalCode::BadMediaType,
-                rejection.body_text(),
-            )),
-            Err(rejection) => Err(Problem::new(RefusalCode::BadBody, rejection.body_text())),
+            Err(JsonRejection::MissingJsonContentType(_)) => {
+                Err(RequestRefusal::BodyNotJson.into())
+            }
+            Err(rejection) => Err(RequestRefusal::InvalidBody {
+                error: Verbatim::new(rejection.body_text()),
+            }
+            .into()),
         }
     }
 }

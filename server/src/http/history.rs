@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_cluster::ContentionQuery;
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, RecordedPeriod,
 };
@@ -114,6 +115,6 @@ fn time_range(
     if from < to {
         Ok((from, to))
     } else {
-        Err(Problem::bad_request("`from` must be earlier than `to`"))
+        Err(RequestRefusal::EmptyTimeRange.into())
     }
 }

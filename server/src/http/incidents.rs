@@ -9,12 +9,13 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_cluster::IncidentRecord;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
-use zooscope_protocol::{Event, EventKind, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
@@ -121,8 +122,10 @@ pub(super) async fn mute(
         ..
     } = record.as_ref().ok_or_else(unknown_incident)?;
     if minutes > MAX_MUTE_MINUTES {
-        let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
-        return Err(Problem::bad_request(detail));
+        return Err(RequestRefusal::MuteTooLong {
+            max_minutes: MAX_MUTE_MINUTES,
+        }
+        .into());
     }
 
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
@@ -146,10 +149,7 @@ pub(super) async fn mute(
 }
 
 fn unknown_incident() -> Problem {
-    Problem::new(
-        RefusalCode::NotFound,
-        "there is no incident with this number; old ones are deleted",
-    )
+    ReadRefusal::NoSuchIncident.into()
 }
 
 fn find(context: &ClusterContext, id: &str) -> Option<IncidentRecord> {

@@ -4,10 +4,10 @@ use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::views::ListPosition;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{RefusalCode, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit, parse_path};
@@ -108,7 +108,7 @@ pub(super) async fn get(
     Query(LockQuery { path, at }): Query<LockQuery>,
 ) -> Result<Json<LockBody>, Problem> {
     let path = parse_path(&path)?;
-    let no_lock = || Problem::new(RefusalCode::NoLock, cluster.explain_missing("lock", &path));
+    let no_lock = || Problem::from(cluster.missing_lock(&path));
 
     // Don't query watches unless the path is a lock.
     cluster

@@ -9,12 +9,12 @@ use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::{Extension, Json};
 use serde::Deserialize;
 use zeroize::Zeroizing;
+use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::api::{
     AuditDetail, AuditKind, LoginMethod, LoginRequest, SignInSession, StepUpRequest,
 };
 use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Refusal, RefusalCode};
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
@@ -83,12 +83,8 @@ async fn start_session(
     headers: &HeaderMap,
     principal: Principal,
 ) -> Result<Response, Problem> {
-    let (cookie, principal) = create_session(app, headers, principal).ok_or_else(|| {
-        Problem::new(
-            RefusalCode::BadLogin,
-            "the configuration was reloaded while you signed in; sign in again",
-        )
-    })?;
+    let (cookie, principal) =
+        create_session(app, headers, principal).ok_or(SignInRefusal::ReloadedDuringSignIn)?;
     let body = health::current_session(State(app.clone()), principal).await;
     Ok(([(header::SET_COOKIE, cookie)], body).into_response())
 }
@@ -182,11 +178,11 @@ pub(super) async fn step_up(
     Body(StepUpRequest { password }): Body<StepUpRequest>,
 ) -> Result<Response, Problem> {
     if principal.session.is_none() || principal.mode != AuthMode::Static {
-        let detail = match principal.mode {
-            AuthMode::Oidc => "sign in again at the provider: GET /oidc/start?again=true",
-            _ => "users have no passwords here",
+        let refusal = match principal.mode {
+            AuthMode::Oidc => SignInRefusal::StepUpAtProvider,
+            _ => SignInRefusal::StepUpWithoutPassword,
         };
-        return Err(Problem::bad_request(detail));
+        return Err(refusal.into());
     }
 
     match app
@@ -214,8 +210,8 @@ pub(super) async fn step_up(
 }
 
 fn oidc_provider(app: &App) -> Result<&Provider, Problem> {
-    let no_provider = || Problem::new(RefusalCode::NotFound, "no OpenID provider is configured");
-    app.authenticator.provider.as_ref().ok_or_else(no_provider)
+    let provider = app.authenticator.provider.as_ref();
+    Ok(provider.ok_or(SignInRefusal::NoProvider)?)
 }
 
 #[derive(Debug, Deserialize)]
@@ -242,8 +238,7 @@ pub(super) async fn oidc_start(
 
     let back = back.unwrap_or_else(|| with_base_path(&app, "/"));
     if !is_local_path(&back) {
-        let detail = "`back` must be a page of this console, for example /c/prod/locks";
-        return Err(Problem::bad_request(detail));
+        return Err(SignInRefusal::ForeignReturnPath.into());
     }
 
     Ok(
@@ -294,7 +289,7 @@ pub(super) async fn oidc_backchannel(
 ) -> Result<StatusCode, Problem> {
     let provider = oidc_provider(&app)?;
     let Ok(Form(LogoutForm { logout_token })) = form else {
-        return Err(Problem::bad_request("send a form with `logout_token`"));
+        return Err(SignInRefusal::LogoutTokenMissing.into());
     };
 
     let subject = provider
@@ -303,15 +298,9 @@ pub(super) async fn oidc_backchannel(
         .map_err(|error| {
             tracing::warn!(%address, error = %error_chain(&error), "logout token rejected");
             match error {
-                Error::Busy => Problem::new(
-                    RefusalCode::Busy,
-                    "too many logout requests; try again in a moment",
-                ),
-                Error::Provider(_) => Problem::new(
-                    RefusalCode::Unreachable,
-                    "cannot fetch the provider's keys; see the server's log",
-                ),
-                _ => Problem::bad_request("the logout token is not valid"),
+                Error::Busy => SignInRefusal::TooManyLogouts,
+                Error::Provider(_) => SignInRefusal::ProviderKeysUnreachable,
+                _ => SignInRefusal::LogoutTokenInvalid,
             }
         })?;
 
@@ -354,7 +343,10 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
             AuditKind::Login,
             None,
             None,
-            Refusal::new(RefusalCode::BadLogin, error.to_string()),
+            SignInRefusal::ProviderLoginFailed {
+                error: Verbatim::new(error.to_string()),
+            }
+            .into(),
         )
         .await;
 
@@ -387,10 +379,7 @@ pub(super) async fn end_session(
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
     if end_own_sessions(&app, &principal, |_, name| name == id).await == 0 {
-        return Err(Problem::new(
-            RefusalCode::NotFound,
-            "you have no such session; it may have ended already",
-        ));
+        return Err(SignInRefusal::NoSuchSignIn.into());
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -8,7 +8,8 @@ use axum::http::Method;
 use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::{AuthMode, Refusal, RefusalCode, api};
+use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
+use zooscope_protocol::{AuthMode, Refusal, api};
 
 use super::Problem;
 use crate::app::App;
@@ -53,9 +54,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         && authenticator.mode != AuthMode::Key
         && !authenticator.is_trusted_proxy(peer)
     {
-        let detail =
-            "this console has no TLS certificate and can only be reached through its proxy";
-        return Problem::new(RefusalCode::ForeignRequest, detail).into_response();
+        return Problem::from(OriginRefusal::Unencrypted).into_response();
     }
 
     let headers = request.headers();
@@ -63,9 +62,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
 
     let principal = authenticator
         .authenticate(headers, peer)
-        .and_then(|principal| {
-            principal.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first"))
-        });
+        .and_then(|principal| principal.ok_or_else(|| Refusal::from(SignInRefusal::Anonymous)));
 
     request
         .extensions_mut()
@@ -128,10 +125,8 @@ fn check_request(
     request: &Request,
 ) -> Result<(), Problem> {
     let headers = request.headers();
-    let foreign = |detail: &str| Err(Problem::new(RefusalCode::ForeignRequest, detail));
-    let foreign_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
     let Some(host) = single_header(headers, header::HOST) else {
-        return foreign_host("the request must have one Host header");
+        return Err(OriginRefusal::HostMissing.into());
     };
     // The request line may name a host, too. A proxy might check one while this console uses the other.
     if request
@@ -139,11 +134,11 @@ fn check_request(
         .authority()
         .is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host))
     {
-        return foreign_host("the request names two different hosts");
+        return Err(OriginRefusal::HostAmbiguous.into());
     }
 
     if allowed_hosts.is_some_and(|allowed| !is_own_host(allowed, host)) {
-        return foreign_host("unknown Host; add it to `allowed_hosts` in the configuration");
+        return Err(OriginRefusal::HostUnknown.into());
     }
 
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
@@ -158,9 +153,7 @@ fn check_request(
         return match is_own_origin {
             Some(true) => Ok(()),
             None if has_token => Ok(()),
-            _ => foreign(
-                "a stream must be opened from the console's own site, with its Origin header",
-            ),
+            _ => Err(OriginRefusal::ForeignStream.into()),
         };
     }
 
@@ -175,10 +168,10 @@ fn check_request(
         .then(|| single_header(headers, "sec-fetch-site") == Some("same-origin"));
     let is_unknown = (is_own_site, is_own_origin) == (None, None) && !has_token;
     if is_own_site == Some(false) || is_own_origin == Some(false) || is_unknown {
-        return foreign("changes must come from the console's own site, with its Origin header");
+        return Err(OriginRefusal::ForeignChange.into());
     }
     if single_header(headers, api::CSRF_HEADER) != Some("1") {
-        return foreign("changes need the header `X-Zooscope: 1`");
+        return Err(OriginRefusal::CsrfHeaderMissing.into());
     }
 
     Ok(())

@@ -5,14 +5,13 @@ use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
-use zooscope_protocol::{AuthMode, RefusalCode};
+use zooscope_protocol::action::refusal::SignInRefusal;
+use zooscope_protocol::{AuthMode, Refusal};
 
 use super::extractors::accepts;
 use super::middleware::RequestIdentity;
 use super::{Problem, login};
 use crate::app::App;
-
-const KEY_NEEDED: &str = "Open the newest link that Zooscope has printed, in its terminal or in the log of its container. Each link works once.";
 
 pub(super) async fn require_key(
     State(app): State<App>,
@@ -41,10 +40,11 @@ pub(super) async fn require_key(
     };
 
     response.unwrap_or_else(|| {
+        let refusal = Refusal::from(SignInRefusal::KeyNeeded);
         if accepts(headers, "text/html") {
-            (StatusCode::UNAUTHORIZED, KEY_NEEDED).into_response()
+            (StatusCode::UNAUTHORIZED, refusal.to_string()).into_response()
         } else {
-            Problem::new(RefusalCode::NotSignedIn, KEY_NEEDED).into_response()
+            Problem::from(refusal).into_response()
         }
     })
 }

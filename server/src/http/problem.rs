@@ -3,6 +3,8 @@
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
 
 use crate::telemetry::error_chain;
@@ -16,20 +18,9 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
-        Refusal::new(code, detail).into()
-    }
-
-    pub fn bad_request(detail: impl Into<String>) -> Self {
-        Self::new(RefusalCode::BadRequest, detail)
-    }
-
     /// A failure of the server whose cause has been logged.
     pub fn internal() -> Self {
-        Self::new(
-            RefusalCode::Internal,
-            "internal error; see the server's log",
-        )
+        RequestRefusal::InternalError.into()
     }
 
     /// Logs a failure of the server. The response doesn't reveal its cause.
@@ -38,37 +29,35 @@ impl Problem {
         Self::internal()
     }
 
+    /// A failed read from ZooKeeper.
+    pub fn read_failed(error: &zookeeper::Error) -> Self {
+        Self::from(match error {
+            zookeeper::Error::NoNode => ReadRefusal::ZnodeDeleted,
+            zookeeper::Error::NoAuth => ReadRefusal::ZnodeUnreadable,
+            error => {
+                tracing::warn!(error = %error_chain(error), "cannot read from ZooKeeper");
+                ReadRefusal::ReadFailed {
+                    code: error.refusal_code(),
+                    error: Verbatim::new(error.to_string()),
+                }
+            }
+        })
+    }
+
     /// The response contains the new plan.
     pub fn plan_changed(plan: Plan) -> Self {
-        let detail = "the plan has changed since you reviewed it; review the new plan";
         Self {
-            refusal: Refusal::new(RefusalCode::PlanChanged, detail),
+            refusal: RequestRefusal::PlanOutdated.into(),
             plan: Some(Box::new(plan)),
         }
     }
 }
 
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
+impl<R: Into<Refusal>> From<R> for Problem {
+    fn from(refusal: R) -> Self {
         Self {
-            refusal,
+            refusal: refusal.into(),
             plan: None,
-        }
-    }
-}
-
-impl From<zookeeper::Error> for Problem {
-    fn from(error: zookeeper::Error) -> Self {
-        match error {
-            zookeeper::Error::NoNode => Self::new(RefusalCode::NoNode, "there is no such znode"),
-            zookeeper::Error::NoAuth => Self::new(
-                RefusalCode::NoAuth,
-                "the console has no permission to read this znode; see its ACL",
-            ),
-            error => {
-                tracing::warn!(error = %error_chain(&error), "cannot read from ZooKeeper");
-                Self::new(error.refusal_code(), error.to_string())
-            }
         }
     }
 }

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::{Item, RefusalCode, ZnodePath};
+use zooscope_protocol::{Item, ZnodePath};
 
 use super::Problem;
 use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
@@ -85,5 +85,5 @@ pub(super) async fn items(
 }
 
 fn no_queue(cluster: &VisibleCluster, path: &ZnodePath) -> Problem {
-    Problem::new(RefusalCode::NoQueue, cluster.explain_missing("queue", path))
+    cluster.missing_queue(path).into()
 }

@@ -3,10 +3,11 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use zooscope_model::{DeclarationError, DeclaredRecipe, built_in_recipes};
+use zooscope_protocol::Declaration;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind, RecipesBody};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::recipe::RecipeTrial;
-use zooscope_protocol::{Declaration, RefusalCode};
 
 use super::Problem;
 use super::extractors::Body;
@@ -135,16 +136,12 @@ async fn change(
         .record_event_outcome(event, changed.as_ref().err().map(audit::failure))
         .await;
     changed.map_err(|error| match error {
-        ChangeError::Invalid(DeclarationError::NameTaken) => Problem::new(
-            RefusalCode::RecipeExists,
-            "a recipe with this name exists; change that one, or choose another name",
-        ),
+        ChangeError::Invalid(DeclarationError::NameTaken) => {
+            Problem::from(RequestRefusal::RecipeNameTaken)
+        }
         ChangeError::Invalid(error) => bad_recipe(error),
-        ChangeError::Unknown => Problem::new(
-            RefusalCode::NoRecipe,
-            "there is no recipe with this name; GET /api/v1/recipes lists them",
-        ),
-        ChangeError::Configured => Problem::new(RefusalCode::NotAllowed, error.to_string()),
+        ChangeError::Unknown => Problem::from(ReadRefusal::NoSuchRecipe),
+        ChangeError::Configured => Problem::from(RequestRefusal::RecipeInConfiguration),
         ChangeError::File(error) => internal_error(&error),
     })?;
 
@@ -153,10 +150,10 @@ async fn change(
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
 fn bad_recipe(error: DeclarationError) -> Problem {
-    Problem::new(
-        RefusalCode::BadRecipe,
-        format!("`{}`: {error}", error.key()),
-    )
+    Problem::from(RequestRefusal::InvalidRecipe {
+        key: Verbatim::new(error.key()),
+        error: Verbatim::new(error.to_string()),
+    })
 }
 
 fn internal_error(error: &dyn std::error::Error) -> Problem {

@@ -7,8 +7,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::runtime::Handle;
 use zooscope_model::SearchQuery;
+use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{AuthMode, RefusalCode, ZnodePath};
+use zooscope_protocol::{AuthMode, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
@@ -36,9 +38,10 @@ pub(super) async fn search(
     let limit = parse_limit(parameters.limit, 100)?;
     let after = parameters.after.as_deref().map(parse_path).transpose()?;
     if parameters.q.len() > MAX_QUERY_BYTES {
-        return Err(Problem::bad_request(format!(
-            "`q` must have at most {MAX_QUERY_BYTES} bytes"
-        )));
+        return Err(RequestRefusal::SearchTooLong {
+            max_bytes: MAX_QUERY_BYTES as u64,
+        }
+        .into());
     }
 
     let searches = &context.app.searches;
@@ -49,12 +52,7 @@ pub(super) async fn search(
         MAX_SEARCHES_PER_USER,
     );
 
-    let permits = all.zip(own).ok_or_else(|| {
-        Problem::new(
-            RefusalCode::Busy,
-            "too many searches are running; try again in a moment",
-        )
-    })?;
+    let permits = all.zip(own).ok_or(RequestRefusal::TooManySearches)?;
 
     let cluster = context.visible();
     let runtime = Handle::current();
@@ -62,8 +60,10 @@ pub(super) async fn search(
     // The search continues if the request is dropped. The server waits for it when it stops.
     let search = context.app.tasks.spawn_blocking(move || {
         let _permits = permits;
-        let query = SearchQuery::parse(&parameters.q)
-            .map_err(|error| Problem::bad_request(error.to_string()))?;
+        let query =
+            SearchQuery::parse(&parameters.q).map_err(|error| RequestRefusal::InvalidQuery {
+                error: Verbatim::new(error.to_string()),
+            })?;
 
         let read_data = |path: &ZnodePath| {
             let read = parameters

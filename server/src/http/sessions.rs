@@ -3,10 +3,12 @@
 use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{FindingList, SessionDetail, WaitGraph};
-use zooscope_protocol::{Content, FindingCode, RefusalCode, SessionId, Timestamp, View};
+use zooscope_protocol::{Content, FindingCode, SessionId, Timestamp, View};
 
 use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
@@ -60,21 +62,20 @@ pub(super) async fn get(
     cluster: VisibleCluster,
     Query(SessionQuery { session, at }): Query<SessionQuery>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
-    let session = session
-        .parse::<SessionId>()
-        .map_err(|error| Problem::bad_request(format!("`session`: {error}")))?;
+    let session =
+        session
+            .parse::<SessionId>()
+            .map_err(|error| RequestRefusal::InvalidParameter {
+                name: Verbatim::new("session"),
+                error: Verbatim::new(error.to_string()),
+            })?;
     let view = View::Session { session };
     let detail = match cluster.revision_with_sessions(at).await?.view(&view) {
         Content::Session(detail) => detail,
         _ => SessionDetail::default(),
     };
 
-    let unknown = || {
-        let detail = format!(
-            "no session {session} owns an ephemeral znode or is known to a server; it may have ended"
-        );
-        Problem::new(RefusalCode::NotFound, detail)
-    };
+    let unknown = || Problem::from(ReadRefusal::NoSuchSession { session });
 
     ClientSessionDetail::at(detail, at.unwrap_or_else(clock::now))
         .map(Json)

@@ -7,9 +7,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::Record;
 use zooscope_model::views::ChildPage;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::znode::ChildSort;
-use zooscope_protocol::{Bytes, ChildRange, Node, RefusalCode, ZnodePath};
+use zooscope_protocol::{Bytes, ChildRange, Node, ZnodePath};
 
 use super::Problem;
 use super::download::file_headers;
@@ -35,9 +37,10 @@ pub(super) async fn node(
     let path = parse_path(&path)?;
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
     if bytes > MAX_DATA_BYTES {
-        let detail =
-            format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
-        return Err(Problem::bad_request(detail));
+        return Err(RequestRefusal::TooManyBytes {
+            max: MAX_DATA_BYTES as u64,
+        }
+        .into());
     }
 
     let mut node = read_node(&cluster, &path).await?;
@@ -58,12 +61,13 @@ pub(super) async fn data(
         return Err(masked(&path));
     }
     if !node.readable {
-        return Err(Error::NoAuth.into());
+        return Err(ReadRefusal::ZnodeUnreadable.into());
     }
 
     if node.truncated {
         // The read failed, and the mirror has only the start of the data. A second one succeeds or tells why.
-        (node.data.0, node.stat) = cluster.read_data(&path).await?;
+        let read = cluster.read_data(&path).await;
+        (node.data.0, node.stat) = read.map_err(|error| Problem::read_failed(&error))?;
     }
 
     let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
@@ -107,16 +111,15 @@ pub(super) async fn values(
 }
 
 fn masked(path: &ZnodePath) -> Problem {
-    Problem::new(
-        RefusalCode::Forbidden,
-        format!("your role may not read the data of `{path}`"),
-    )
+    Problem::from(ReadRefusal::DataMasked {
+        path: Verbatim::new(path.as_str()),
+    })
 }
 
 async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, Problem> {
     cluster.read_node(path).await.map_err(|error| match error {
         Error::NoNode => no_node(path),
-        error => error.into(),
+        error => Problem::read_failed(&error),
     })
 }
 
@@ -177,8 +180,7 @@ pub(super) async fn children(
 }
 
 pub(super) fn no_node(path: &ZnodePath) -> Problem {
-    Problem::new(
-        RefusalCode::NoNode,
-        format!("there is no znode at `{path}`"),
-    )
+    Problem::from(ReadRefusal::NoSuchZnode {
+        path: Verbatim::new(path.as_str()),
+    })
 }

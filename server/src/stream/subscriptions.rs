@@ -7,10 +7,11 @@ use hyper::body::{Buf, Bytes};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::{Duration, Instant};
+use zooscope_protocol::action::refusal::{ReadRefusal, StreamRefusal};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
-    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, SubscriptionId,
-    Timestamp, View,
+    ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
 };
 
 use crate::auth::Visibility;
@@ -83,7 +84,9 @@ impl Subscriptions {
         match frame.map_err(|error| {
             (
                 None,
-                Refusal::new(RefusalCode::BadFrame, error_chain(&error)),
+                Refusal::from(StreamRefusal::InvalidFrame {
+                    error: Verbatim::new(error_chain(&error)),
+                }),
             )
         })? {
             ClientFrame::Subscribe {
@@ -94,15 +97,22 @@ impl Subscriptions {
             } => {
                 validate(&view, at).map_err(|refusal| (Some(id), refusal))?;
                 if source.view(&cluster, &View::Status).is_none() {
-                    let detail = format!("there is no cluster called `{cluster}`");
-                    return Err((Some(id), Refusal::new(RefusalCode::UnknownCluster, detail)));
+                    return Err((
+                        Some(id),
+                        ReadRefusal::NoSuchCluster {
+                            cluster: Verbatim::new(cluster),
+                        }
+                        .into(),
+                    ));
                 }
                 if self.subscriptions.len() >= self.limit && !self.subscriptions.contains_key(&id) {
-                    let detail = format!(
-                        "a connection has at most {} subscriptions; end one first",
-                        self.limit
-                    );
-                    return Err((Some(id), Refusal::new(RefusalCode::TooMany, detail)));
+                    return Err((
+                        Some(id),
+                        StreamRefusal::TooManySubscriptions {
+                            max: self.limit as u64,
+                        }
+                        .into(),
+                    ));
                 }
 
                 let subscription = Subscription {
@@ -365,6 +375,8 @@ impl<T: Serialize> EncodedValue<T> {
     }
 }
 
+const MAX_QUERY_BYTES: usize = 1_000;
+
 /// Checks the limits on rows and queries, and that a view of the past was recorded.
 fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
     if at.is_some()
@@ -373,8 +385,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
             View::Children(_) | View::Node { .. } | View::Journal { .. }
         )
     {
-        let detail = "this view is not recorded; subscribe to it without `at`";
-        return Err(Refusal::new(RefusalCode::BadFrame, detail));
+        return Err(StreamRefusal::ViewNotRecorded.into());
     }
 
     let (limit, query) = match view {
@@ -392,15 +403,17 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         | View::Node { .. } => (1, ""),
     };
     if !(1..=View::MAX_ROWS).contains(&limit) {
-        let detail = format!("`limit` is 1 to {}", View::MAX_ROWS);
-        return Err(Refusal::new(RefusalCode::BadFrame, detail));
+        return Err(StreamRefusal::InvalidViewLimit {
+            max: View::MAX_ROWS,
+        }
+        .into());
     }
 
-    if query.len() > 1_000 {
-        return Err(Refusal::new(
-            RefusalCode::BadFrame,
-            "`query` must be at most 1000 bytes long",
-        ));
+    if query.len() > MAX_QUERY_BYTES {
+        return Err(StreamRefusal::ViewQueryTooLong {
+            max_bytes: MAX_QUERY_BYTES as u64,
+        }
+        .into());
     }
 
     Ok(())
@@ -410,8 +423,8 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
 mod tests {
     use std::cell::RefCell;
 
-    use zooscope_protocol::Replica;
     use zooscope_protocol::view::ChildList;
+    use zooscope_protocol::{RefusalCode, Replica};
 
     use super::*;
 

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::AuditEntry;
 
 use super::{AuditQuery, parse_filter, read_error, redact};
@@ -105,14 +106,10 @@ pub(in crate::http) async fn export(
     Query(query): Query<AuditQuery>,
 ) -> Result<Response, Problem> {
     if query.after.is_some() || query.limit.is_some() {
-        return Err(Problem::bad_request(
-            "an export contains all matching entries; leave out `after` and `limit`",
-        ));
+        return Err(RequestRefusal::PagedExport.into());
     }
 
-    let format = query
-        .format
-        .ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
+    let format = query.format.ok_or(RequestRefusal::NoExportFormat)?;
     let filter = parse_filter(&app, &principal, query)?;
 
     // Read the first chunk before the response starts, to report an unreadable log as an error.

@@ -1,6 +1,7 @@
 //! Why the role of the user, the policy or a freeze does not allow a request.
 
-use crate::fact::{FactPath, Verbatim};
+use crate::action::Warning;
+use crate::fact::{FactPath, Statement, Verbatim};
 use crate::{Permission, Role, Timestamp};
 
 reasons!(
@@ -12,6 +13,8 @@ reasons!(
         RuleDoesNotAllow { rule: Verbatim, permission: Permission, role: Role } => Forbidden,
         PathsHidden { role: Role } => Forbidden,
         RulesDiffer => Forbidden,
+        /// The plan changes znodes of another system, which only a rule that names the permission allows.
+        NotAllowedByName { warning: Box<Statement<Warning>>, path: FactPath, permission: Permission } => NotAllowed,
         DeadLetterExposed { directory: FactPath } => NotAllowed,
         ReadOnlyMode => ReadOnly,
         ActionsFrozen { by: Verbatim, at: Timestamp, reason: Verbatim } => Frozen,

@@ -33,6 +33,14 @@ impl Wording for AccessRefusal {
             Self::RulesDiffer => {
                 "different rules apply to the item's current path; plan the action again"
             }
+            Self::NotAllowedByName {
+                warning,
+                path,
+                permission,
+            } => &format!(
+                "{warning} A `[[policy]]` for `{}` can allow `{permission}` by its name",
+                path.text()
+            ),
             Self::DeadLetterExposed { directory } => &format!(
                 "data of this queue is hidden from some roles, and would be visible to them in `{}`; add a `[[policy]]` or `[[mask]]` for that directory to the configuration first",
                 directory.text()

@@ -29,6 +29,12 @@ impl Wording for RequestRefusal {
                 &format!("`minutes` must be at most {max_minutes}, which is a week")
             }
             Self::InvalidReason => "`reason` must have 3 to 500 characters",
+            Self::InvalidPasswordId => "the id of the scheme `password` must be `USER:PASSWORD`",
+            Self::DeadLetterDirectoryGiven => {
+                "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`"
+            }
+            Self::BatchInBatch => "a `batch` cannot contain another `batch`",
+            Self::PlanOutdated => "the plan has changed since you reviewed it; review the new plan",
             Self::BodyTooLarge { max_bytes } => &format!("the body exceeds {max_bytes} bytes"),
             Self::BodyNotJson => "the body must have the `Content-Type` application/json",
             Self::InvalidBody { error } => error.text(),
@@ -46,7 +52,7 @@ impl Wording for RequestRefusal {
                 "a recipe with this name exists; change that one, or choose another name"
             }
             Self::RecipeInConfiguration => {
-                "this recipe is in the configuration file; change it there"
+                "this recipe is in the configuration file; change it there, and restart the console"
             }
             Self::TooManySearches => "too many searches are running; try again in a moment",
             Self::TooManyExports => "too many exports are running; try again when one has ended",

@@ -3,6 +3,7 @@ use std::fmt::Display;
 use strum::IntoEnumIterator;
 
 use super::{assert_sentences, path, session};
+use crate::action::{Protection, Warning};
 use crate::fact::{Fact, Verbatim};
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 
@@ -61,6 +62,10 @@ fn request_refusals() {
             max_minutes: 10_080,
         },
         InvalidReason,
+        InvalidPasswordId,
+        DeadLetterDirectoryGiven,
+        BatchInBatch,
+        PlanOutdated,
         BodyTooLarge {
             max_bytes: 2_097_152,
         },
@@ -240,6 +245,18 @@ fn access_refusals() {
             role: Role::Operator,
         },
         RulesDiffer,
+        NotAllowedByName {
+            warning: Box::new(
+                Warning::Protection {
+                    protection: Protection::LikelyQueue {
+                        queue: path("jobs"),
+                    },
+                }
+                .into(),
+            ),
+            path: path("jobs"),
+            permission: Permission::Delete,
+        },
         DeadLetterExposed {
             directory: path("dead"),
         },
