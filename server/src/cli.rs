@@ -12,7 +12,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope::{config, telemetry};
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{RefusalCode, Severity, Timestamp, ZnodePath};
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags};
@@ -119,6 +119,8 @@ pub(crate) struct ViewFlags {
 pub(crate) struct Failure {
     pub(crate) exit_code: u8,
     pub(crate) message: String,
+    /// The code, if the console has refused the request.
+    pub(crate) refusal: Option<RefusalCode>,
 }
 
 impl Failure {
@@ -126,6 +128,7 @@ impl Failure {
         Self {
             exit_code: 1,
             message: message.into(),
+            refusal: None,
         }
     }
 
@@ -133,6 +136,7 @@ impl Failure {
         Self {
             exit_code: 2,
             message: message.into(),
+            refusal: None,
         }
     }
 }

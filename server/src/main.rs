@@ -130,7 +130,9 @@ fn main() -> ExitCode {
 
     match run(cli.command.unwrap_or(Command::Serve(cli.serve))) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure { exit_code, message }) => {
+        Err(Failure {
+            exit_code, message, ..
+        }) => {
             eprintln!("zooscope: {message}");
             ExitCode::from(exit_code)
         }

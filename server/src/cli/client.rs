@@ -291,13 +291,17 @@ impl Client {
         };
 
         let message = one_line(&format!("{detail} ({code})"));
-        Err(match status {
+        let failure = match status {
             StatusCode::UNAUTHORIZED => Failure::usage(format!(
                 "{message}; set ZOOSCOPE_TOKEN, or read directly with --zookeeper"
             )),
             StatusCode::BAD_REQUEST => Failure::usage(message),
             _ => Failure::runtime(message),
-        })
+        };
+
+        // A newer console may have codes that this version does not know.
+        let refusal = code.parse().ok();
+        Err(Failure { refusal, ..failure })
     }
 }
 

@@ -10,7 +10,7 @@ use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::history::{LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Child, Lock, Member, Queue, Timestamp};
+use zooscope_protocol::{Child, Lock, Member, Queue, RefusalCode, Timestamp};
 
 use super::client::{Client, from_json};
 use super::{Failure, ViewCommand, one_line};
@@ -105,6 +105,7 @@ pub(super) async fn render(
                 let message = format!("found a problem with the severity {}", cell(worst));
                 failure = Some(Failure {
                     exit_code: 3,
+                    refusal: None,
                     message,
                 });
             } else if fail_on.is_some() && !client.is_live() {
@@ -322,7 +323,7 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
         if level < depth && child.num_children > 0 {
             match children(&path, level + 1).await {
                 // It was deleted after its parent was listed.
-                Err(failure) if failure.message.ends_with("(no_node)") => continue,
+                Err(failure) if failure.refusal == Some(RefusalCode::NoNode) => continue,
                 found => open.extend(found?),
             }
         }
