@@ -10,7 +10,7 @@ use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::history::{LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Child, Lock, Member, Queue, RefusalCode, Timestamp};
+use zooscope_protocol::{Child, Lock, Member, Queue, RefusalCode, Severity, Timestamp};
 
 use super::client::{Client, from_json};
 use super::{Failure, ViewCommand, one_line};
@@ -77,41 +77,14 @@ pub(super) async fn render(
                 .await?,
         ),
         ViewCommand::Get(znode) => {
-            let data = client
-                .get_bytes("node/data", &[("path", znode.path.as_str())])
-                .await?;
-            if !std::io::stdout().is_terminal() {
-                return Ok(Output {
-                    content: Content::Bytes(data.into()),
-                    failure,
-                });
-            }
-
-            let text: String = String::from_utf8_lossy(&data)
-                .lines()
-                .map(|line| one_line(line) + "\n")
-                .collect();
-            Content::Bytes(text.into())
+            let parameters = [("path", znode.path.as_str())];
+            let data = client.get_bytes("node/data", &parameters).await?;
+            Content::Bytes(for_output(&data))
         }
         ViewCommand::Findings { fail_on, .. } => {
             let list = client.get("findings", &[("limit", &limit)]).await?;
-            let worst = from_json::<FindingList>(&list)?
-                .rows
-                .iter()
-                .map(|finding| finding.severity)
-                .max();
-
-            if fail_on.is_some() && worst >= *fail_on {
-                let message = format!("found a problem with the severity {}", cell(worst));
-                failure = Some(Failure {
-                    exit_code: 3,
-                    refusal: None,
-                    message,
-                });
-            } else if fail_on.is_some() && !client.is_live() {
-                failure = Some(Failure::runtime(
-                    "cannot rule out problems, because the data is not live (not_live)",
-                ));
+            if let Some(threshold) = fail_on {
+                failure = check_findings(&from_json(&list)?, *threshold, client);
             }
 
             format(&list, as_json, |list| findings(list, client.is_live()))?
@@ -133,6 +106,33 @@ pub(super) async fn render(
         }
     };
     Ok(Output { content, failure })
+}
+
+/// A pipe gets the data unchanged. A terminal gets it without control characters.
+fn for_output(data: &[u8]) -> Vec<u8> {
+    if !std::io::stdout().is_terminal() {
+        return data.to_vec();
+    }
+
+    let text = String::from_utf8_lossy(data);
+    let text: String = text.lines().map(|line| one_line(line) + "\n").collect();
+    text.into()
+}
+
+/// The failure for `--fail-on`, if a finding reaches the threshold or may be missing.
+fn check_findings(list: &FindingList, threshold: Severity, client: &Client) -> Option<Failure> {
+    let worst = list.rows.iter().map(|finding| finding.severity).max();
+    if worst >= Some(threshold) {
+        let message = format!("found a problem with the severity {}", cell(worst));
+        return Some(Failure {
+            exit_code: 3,
+            message,
+            refusal: None,
+        });
+    }
+
+    let message = "cannot rule out problems, because the data is not live (not_live)";
+    (!client.is_live()).then(|| Failure::runtime(message))
 }
 
 fn format<T: DeserializeOwned>(
