@@ -368,9 +368,10 @@ fn probe_routes() -> Routes {
 
 async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
     Json(openapi::document(
-        &app,
         &protected_routes(),
         &public_routes(),
+        &app.config.listen.base_path,
+        &app.authenticator.cookies.session_name(),
     ))
 }
 

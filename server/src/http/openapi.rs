@@ -245,7 +245,13 @@ impl Route {
     }
 }
 
-pub(super) fn document(app: &App, protected: &Routes, public: &Routes) -> Value {
+/// `cookie` is the name of the session cookie.
+pub(super) fn document(
+    protected: &Routes,
+    public: &Routes,
+    base_path: &str,
+    cookie: &str,
+) -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut schemas = settings.into_generator();
@@ -261,14 +267,14 @@ pub(super) fn document(app: &App, protected: &Routes, public: &Routes) -> Value 
     json!({
         "openapi": "3.1.0",
         "info": {"title": "Zooscope", "version": VERSION},
-        "servers": [{"url": format!("{}/api/v1", app.config.listen.base_path)}],
+        "servers": [{"url": format!("{base_path}/api/v1")}],
         "security": [{"token": []}, {"session": []}],
         "paths": paths,
         "components": {
             "schemas": schemas.take_definitions(true),
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
-                "session": {"type": "apiKey", "in": "cookie", "name": app.authenticator.cookies.session_name()},
+                "session": {"type": "apiKey", "in": "cookie", "name": cookie},
             },
         },
     })
@@ -365,3 +371,56 @@ describe_handler!(A);
 describe_handler!(A, B);
 describe_handler!(A, B, C);
 describe_handler!(A, B, C, D);
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde::Serialize;
+    use strum::IntoEnumIterator;
+    use zooscope_protocol::action::{EffectCode, GuardCode, PromptCode, WarningCode};
+    use zooscope_protocol::api::{AuditKind, AuditOutcome};
+    use zooscope_protocol::audit::AuditDetailCode;
+    use zooscope_protocol::{FindingCode, Permission, RefusalCode};
+
+    use super::*;
+    use crate::http::{protected_routes, public_routes};
+
+    fn whole_document() -> Value {
+        document(&protected_routes(), &public_routes(), "", "zooscope-ID")
+    }
+
+    /// Variants with a description are constants of their own. The others share an `enum`.
+    fn listed_names(schema: &Value) -> BTreeSet<&str> {
+        let list = |key: &str| schema[key].as_array().into_iter().flatten();
+        let own = list("enum")
+            .chain([&schema["const"]])
+            .filter_map(Value::as_str);
+        own.chain(list("oneOf").flat_map(listed_names)).collect()
+    }
+
+    fn assert_listed<C: IntoEnumIterator + JsonSchema + Serialize>(document: &Value) {
+        let name = C::schema_name();
+        let codes: Vec<Value> = C::iter().map(|code| json!(code)).collect();
+        let expected = codes.iter().filter_map(Value::as_str).collect();
+
+        let schema = &document["components"]["schemas"][name.as_ref()];
+        assert_eq!(listed_names(schema), expected, "{name}");
+    }
+
+    #[test]
+    fn document_lists_all_codes() {
+        let document = whole_document();
+
+        assert_listed::<FindingCode>(&document);
+        assert_listed::<GuardCode>(&document);
+        assert_listed::<WarningCode>(&document);
+        assert_listed::<EffectCode>(&document);
+        assert_listed::<PromptCode>(&document);
+        assert_listed::<RefusalCode>(&document);
+        assert_listed::<Permission>(&document);
+        assert_listed::<AuditKind>(&document);
+        assert_listed::<AuditOutcome>(&document);
+        assert_listed::<AuditDetailCode>(&document);
+    }
+}
