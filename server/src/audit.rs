@@ -25,9 +25,10 @@ use zooscope_protocol::api::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
 
-pub use entry::{Author, new_action};
+pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
 pub use store::ZnodeSnapshot;
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
@@ -232,9 +233,12 @@ impl AuditLog {
         &self,
         action: &AuditEntry,
         outcome: AuditOutcome,
-        detail: Option<Statement<AuditDetail>>,
+        mut detail: Option<Statement<AuditDetail>>,
         created: Option<&ZnodePath>,
     ) -> Result<(), AuditError> {
+        // A refusal can name a client by the data of its znode.
+        detail.redact(&Masks(self.config.masks.clone()));
+
         let entry = AuditEntry {
             at: clock::now(),
             phase: AuditPhase::Outcome,

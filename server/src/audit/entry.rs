@@ -61,7 +61,7 @@ impl From<&Principal> for Author {
 }
 
 /// The cluster of an entry that is about all of them.
-const ALL_CLUSTERS: &str = "*";
+pub const ALL_CLUSTERS: &str = "*";
 
 /// The common part of all entries of an action.
 pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: AuditKind) -> AuditEntry {

@@ -9,12 +9,13 @@ use serde::Deserialize;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Bytes, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::App;
-use crate::audit::{AuditError, Filter, OutcomeFilter};
+use crate::audit::{ALL_CLUSTERS, AuditError, Filter, OutcomeFilter};
 use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 pub(super) use export::export;
@@ -119,10 +120,28 @@ pub(super) async fn action(
     Ok(Json(action))
 }
 
-/// Plans name clients by the data of their znodes, so only unrestricted users see them.
+/// Removes hidden paths and masked names from the detail. Only unrestricted users get the plan, which is stored as plain JSON.
 fn redact(app: &App, principal: &Principal, entry: &mut AuditEntry) {
-    if !app.authorizer.policy().is_unrestricted(principal.role) {
-        entry.plan = None;
+    let policy = app.authorizer.policy();
+    if policy.is_unrestricted(principal.role) {
+        return;
+    }
+    entry.plan = None;
+
+    // An entry for all clusters can name a znode of any of them.
+    let clusters: Vec<&str> = match entry.cluster.as_str() {
+        ALL_CLUSTERS => app
+            .config
+            .clusters
+            .iter()
+            .map(|cluster| cluster.name.as_str())
+            .collect(),
+        cluster => vec![cluster],
+    };
+    for cluster in clusters {
+        entry
+            .detail
+            .redact(&policy.visibility(principal.role, cluster));
     }
 }
 
@@ -130,7 +149,7 @@ fn redact(app: &App, principal: &Principal, entry: &mut AuditEntry) {
 fn own_subject(app: &App, principal: &Principal) -> Option<String> {
     let all = app
         .authorizer
-        .check_at(principal, Permission::ReadAudit, None, "*");
+        .check_at(principal, Permission::ReadAudit, None, ALL_CLUSTERS);
     all.is_err().then(|| principal.subject.clone())
 }
 
