@@ -30,6 +30,7 @@ mod item_actions;
 mod kazoo_recipes;
 mod mirror;
 mod oidc;
+mod old_audit;
 mod plans;
 mod policy;
 mod private_znodes;

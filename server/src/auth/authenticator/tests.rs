@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use zooscope_protocol::{Role, Timestamp};
+use zooscope_protocol::{RefusalCode, Role, Timestamp};
 
 use super::*;
 use crate::auth::password::Phc;
