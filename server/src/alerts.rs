@@ -1,37 +1,38 @@
 //! Alerts about incidents, sent by webhook, also in Slack's format.
 //!
 //! Each receiver has a bounded queue and a task that retries while the receiver is down. Nothing else waits for a receiver.
-//! Undelivered alerts are saved in the data folder and sent after a restart.
+//! Undelivered alerts are saved in the data folder and sent after a restart. Rules may change while an alert waits, so it is
+//! redacted before it is saved, and again before each attempt.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener};
-use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{
-    Finding, FindingCode, FindingFact, FindingScope, PathPattern, Role, Severity, Timestamp,
-    ZnodePath,
-};
+use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
 
 use crate::auth::Authorizer;
+use crate::http_client;
 use crate::metrics::Metrics;
-use crate::secret::{Secret, sha256};
-use crate::storage::write_atomic_unsynced;
+use crate::secret::Secret;
 use crate::telemetry::error_chain;
-use crate::{clock, http_client};
+
+mod message;
+mod outbox;
+
+pub use message::Format;
+use message::{Alert, Message};
+use outbox::{Outbox, PendingAlert, QUEUE_LENGTH};
 
 /// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
-const QUEUE_LENGTH: usize = 1_000;
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -52,32 +53,19 @@ pub struct Receiver {
     pub signing_secret: Option<Secret>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Format {
-    #[default]
-    Json,
-    Slack,
-}
-
-/// A change of an incident.
-#[derive(Debug, Clone, Copy)]
-pub struct Alert<'a> {
-    pub cluster: &'a str,
-    pub incident: u64,
-    pub finding: &'a Finding,
-    pub since: Timestamp,
-    /// `None` while the incident is open.
-    pub until: Option<Timestamp>,
-    /// The time that the link shows. `None` for the present.
-    pub at: Option<Timestamp>,
-    /// The severity in the last alert about this incident.
-    pub announced: Option<Severity>,
-}
-
 #[derive(Debug)]
 pub struct Alerts {
-    receivers: Vec<(Receiver, mpsc::Sender<String>)>,
+    receivers: Vec<(Receiver, mpsc::Sender<Alert>)>,
+    authorizer: Arc<Authorizer>,
+    metrics: Metrics,
+}
+
+/// Delivers the alerts of one receiver.
+#[derive(Debug)]
+struct DeliveryTask {
+    receiver: Receiver,
+    client: reqwest::Client,
+    outbox: Outbox,
     public_url: String,
     authorizer: Arc<Authorizer>,
     metrics: Metrics,
@@ -91,30 +79,12 @@ enum SendError {
     Status(StatusCode),
 }
 
-/// The content of an alert. It is the body in the format `json`.
-#[derive(Debug, Serialize)]
-struct Message<'a> {
-    event: &'static str,
-    cluster: &'a str,
-    incident: u64,
-    /// The code of a finding, or `test`.
-    code: &'static str,
-    severity: Severity,
-    about: &'a FindingScope,
-    sentence: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fact: Option<&'a FindingFact>,
-    since: Timestamp,
-    until: Option<Timestamp>,
-    url: String,
-}
-
 impl Alerts {
     /// Starts a task for each receiver. `public_url` is the address of the console in links.
     pub fn start(
         receivers: &[Receiver],
         data_dir: &Path,
-        public_url: String,
+        public_url: &str,
         authorizer: Arc<Authorizer>,
         metrics: Metrics,
         tasks: &TaskTracker,
@@ -122,23 +92,27 @@ impl Alerts {
     ) -> Result<Self, String> {
         let start = |receiver: &Receiver| {
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
-            let client = http_client::new()?;
-            let mut outbox = Outbox::open(data_dir, receiver, queue);
-            let own = receiver.clone();
-            let metrics = metrics.clone();
+            let mut task = DeliveryTask {
+                receiver: receiver.clone(),
+                client: http_client::new()?,
+                outbox: Outbox::open(data_dir, receiver, queue),
+                public_url: public_url.to_owned(),
+                authorizer: authorizer.clone(),
+                metrics: metrics.clone(),
+            };
+
             let stop = stop.clone();
             tasks.spawn(async move {
-                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &metrics))
-                    .await;
-                outbox.save().await;
+                stop.run_until_cancelled(task.run()).await;
+                task.outbox.save().await;
             });
+
             Ok((receiver.clone(), sender))
         };
 
         let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
         Ok(Self {
             receivers,
-            public_url,
             authorizer,
             metrics,
         })
@@ -147,35 +121,25 @@ impl Alerts {
     pub fn has_receivers(&self) -> bool {
         !self.receivers.is_empty()
     }
+}
 
+impl IncidentListener for Alerts {
     /// Queues an alert for each receiver that needs it.
-    pub fn send(&self, alert: &Alert<'_>) {
+    fn notify(&self, change: &IncidentChange<'_>) {
         let policy = self.authorizer.policy();
-        for (receiver, queue) in self
-            .receivers
-            .iter()
-            .filter(|(receiver, _)| receiver.needs(alert))
-        {
-            let visibility = policy.visibility(receiver.role, alert.cluster);
-            let Some(finding) = alert.finding.clone().redacted(&visibility) else {
+        let receivers = self.receivers.iter();
+
+        for (receiver, queue) in receivers.filter(|(receiver, _)| receiver.needs(change)) {
+            let visibility = policy.visibility(receiver.role, change.cluster);
+            let Some(alert) = Alert::new(change).redacted(&visibility) else {
                 continue;
             };
 
-            let alert = Alert {
-                finding: &finding,
-                ..*alert
-            };
-            let body = receiver
-                .format
-                .body(&Message::new(&alert, &self.public_url));
-
-            if queue.try_send(body).is_err() {
+            if queue.try_send(alert).is_err() {
                 self.metrics.alerts_failed.inc();
-                let host = &receiver.host;
-                let incident = alert.incident;
                 tracing::error!(
-                    host,
-                    incident,
+                    host = receiver.host,
+                    incident = change.incident.id,
                     "an alert was dropped, because too many are waiting"
                 );
             }
@@ -183,182 +147,101 @@ impl Alerts {
     }
 }
 
-impl IncidentListener for Alerts {
-    fn notify(&self, change: &IncidentChange<'_>) {
-        self.send(&Alert {
-            cluster: change.cluster,
-            incident: change.incident.id,
-            finding: &change.incident.finding,
-            since: change.incident.since,
-            until: change.incident.until,
-            at: change.recorded_at,
-            announced: change.announced,
-        });
-    }
-}
-
 pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> Result<(), String> {
-    let about = FindingScope::Directory(ZnodePath::root());
-    let body = receiver.format.body(&Message {
-        event: "opened",
-        cluster,
-        incident: 0,
-        code: "test",
-        severity: Severity::Info,
-        about: &about,
-        sentence: "This is a test. Nothing is wrong.".to_owned(),
-        fact: None,
-        since: clock::now(),
-        until: None,
-        url: link(public_url, cluster, &about, None),
-    });
-
-    receiver
-        .post(&http_client::new()?, &body)
-        .await
-        .map_err(|error| error_chain(&error))
+    let body = Message::test(cluster, public_url).body(receiver.format);
+    let result = receiver.post(&http_client::new()?, &body).await;
+    result.map_err(|error| error_chain(&error))
 }
 
-/// Sends the alerts in their order. Retries while the receiver is down.
-async fn deliver(
-    receiver: &Receiver,
-    client: &reqwest::Client,
-    outbox: &mut Outbox,
-    metrics: &Metrics,
-) {
-    let host = &receiver.host;
-    let mut delay = MIN_RETRY_DELAY;
-    while let Some(body) = outbox.oldest().await {
-        let result = outbox.save_during(receiver.post(client, &body)).await;
-        let count = if result.is_ok() {
-            &metrics.alerts_delivered
-        } else {
-            &metrics.alerts_failed
+impl DeliveryTask {
+    /// Sends the alerts in their order. Retries while the receiver is down.
+    async fn run(&mut self) {
+        let mut delay = MIN_RETRY_DELAY;
+        while let Some(alert) = self.outbox.oldest().await {
+            let result = match self.body(alert) {
+                Some(body) => self.send(&body).await,
+                None => Ok(()),
+            };
+
+            let host = &self.receiver.host;
+            match result {
+                Ok(()) => {}
+                Err(error) if error.is_temporary() => {
+                    if delay == MIN_RETRY_DELAY {
+                        let error = error_chain(&error);
+                        tracing::warn!(host, error, "cannot deliver an alert; trying again");
+                    }
+
+                    self.outbox.save_during(tokio::time::sleep(delay)).await;
+                    delay = (delay * 2).min(MAX_RETRY_DELAY);
+                    continue;
+                }
+                Err(error) => {
+                    let error = error_chain(&error);
+                    tracing::error!(host, error, "a receiver refused an alert");
+                }
+            }
+
+            delay = MIN_RETRY_DELAY;
+            self.outbox.remove_oldest().await;
+        }
+    }
+
+    /// The body according to the current rules. `None` if they hide the alert from the receiver.
+    fn body(&self, alert: PendingAlert) -> Option<String> {
+        let policy = self.authorizer.policy();
+        let Receiver { role, format, .. } = self.receiver;
+
+        let alert = match alert {
+            PendingAlert::Typed(alert) => *alert,
+            PendingAlert::Worded(body) => return policy.is_unrestricted(role).then_some(body),
         };
-        count.inc();
+        let visibility = policy.visibility(role, &alert.cluster);
+        let alert = alert.redacted(&visibility)?;
+
+        // A hidden incident is resolved only for a receiver that would otherwise keep it open for ever.
+        let is_due = alert.finding.is_some() || self.outbox.is_unresolved(&alert);
+        is_due.then(|| alert.message(&self.public_url).body(format))
+    }
+
+    async fn send(&mut self, body: &str) -> Result<(), SendError> {
+        let request = self.receiver.post(&self.client, body);
+        let result = self.outbox.save_during(request).await;
+
+        if !result.as_ref().is_err_and(SendError::is_unconnected) {
+            self.outbox.mark_oldest_as_sent();
+        }
 
         match result {
-            Ok(()) => {}
-            Err(error) if error.is_temporary() => {
-                if delay == MIN_RETRY_DELAY {
-                    let error = error_chain(&error);
-                    tracing::warn!(host, error, "cannot deliver an alert; trying again");
-                }
-                outbox.save_during(tokio::time::sleep(delay)).await;
-                delay = (delay * 2).min(MAX_RETRY_DELAY);
-                continue;
-            }
-            Err(error) => tracing::error!(
-                host,
-                error = error_chain(&error),
-                "a receiver refused an alert"
-            ),
-        }
-
-        delay = MIN_RETRY_DELAY;
-        outbox.pending.pop_front();
-        outbox.save().await;
-    }
-}
-
-/// The undelivered alerts of one receiver.
-#[derive(Debug)]
-struct Outbox {
-    file: PathBuf,
-    pending: VecDeque<String>,
-    incoming: mpsc::Receiver<String>,
-}
-
-impl Outbox {
-    fn open(data_dir: &Path, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
-        // After a change of the configuration, saved alerts must not reach another receiver.
-        let Receiver {
-            url,
-            format,
-            codes,
-            min_severity,
-            path,
-            role,
-            ..
-        } = receiver;
-        let path = path.as_ref().map(ToString::to_string);
-        let identity =
-            serde_json::json!([url.expose(), format, codes, min_severity, path, role]).to_string();
-        let file = data_dir.join(format!(
-            "alerts-{}.json",
-            hex::encode(&sha256(identity.as_bytes())[..8])
-        ));
-        let saved = std::fs::read(&file)
-            .ok()
-            .and_then(|json| serde_json::from_slice(&json).ok());
-
-        Self {
-            file,
-            pending: saved.unwrap_or_default(),
-            incoming,
-        }
-    }
-
-    /// Waits for an alert.
-    async fn oldest(&mut self) -> Option<String> {
-        if self.pending.is_empty() {
-            self.pending.push_back(self.incoming.recv().await?);
-            self.save().await;
-        }
-        self.pending.front().cloned()
-    }
-
-    /// Saves the alerts that arrive until `work` is done.
-    async fn save_during<T>(&mut self, work: impl Future<Output = T>) -> T {
-        let mut work = std::pin::pin!(work);
-        loop {
-            tokio::select! {
-                result = &mut work => return result,
-                Some(body) = self.incoming.recv(), if self.pending.len() < QUEUE_LENGTH => self.pending.push_back(body),
-            }
-            self.save().await;
-        }
-    }
-
-    async fn save(&mut self) {
-        let room = QUEUE_LENGTH.saturating_sub(self.pending.len());
-        self.pending
-            .extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
-
-        let file = self.file.clone();
-        let json = serde_json::to_vec(&self.pending).unwrap_or_default();
-        if let Ok(Err(error)) =
-            tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json)).await
-        {
-            tracing::warn!(
-                error = error_chain(&error),
-                "cannot save the undelivered alerts"
-            );
-        }
+            Ok(()) => self.metrics.alerts_delivered.inc(),
+            Err(_) => self.metrics.alerts_failed.inc(),
+        };
+        result
     }
 }
 
 impl Receiver {
     /// A receiver gets an alert when an incident is severe enough, and one when it is resolved.
-    fn needs(&self, alert: &Alert<'_>) -> bool {
-        let was_alerted = alert
+    fn needs(&self, change: &IncidentChange<'_>) -> bool {
+        let finding = &change.incident.finding;
+        let was_alerted = change
             .announced
-            .is_some_and(|severity| self.matches(alert.finding, severity));
-        if alert.until.is_some() {
+            .is_some_and(|severity| self.matches(finding, severity));
+
+        if change.incident.until.is_some() {
             was_alerted
         } else {
-            !was_alerted && self.matches(alert.finding, alert.finding.severity)
+            !was_alerted && self.matches(finding, finding.severity)
         }
     }
 
     fn matches(&self, finding: &Finding, severity: Severity) -> bool {
-        let mut paths = finding.paths();
+        let matches_path =
+            |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
+
         severity >= self.min_severity
             && (self.codes.is_empty() || self.codes.contains(&finding.code()))
-            && self
-                .path
-                .as_ref()
-                .is_none_or(|pattern| paths.any(|path| pattern.matches(path)))
+            && self.path.as_ref().is_none_or(matches_path)
     }
 
     async fn post(&self, client: &reqwest::Client, body: &str) -> Result<(), SendError> {
@@ -387,6 +270,11 @@ fn signature(secret: &Secret, body: &str) -> String {
 }
 
 impl SendError {
+    /// Whether the receiver has certainly not seen the request.
+    fn is_unconnected(&self) -> bool {
+        matches!(self, Self::Request(error) if error.is_connect() || error.is_builder())
+    }
+
     /// Whether another attempt may succeed.
     fn is_temporary(&self) -> bool {
         match self {
@@ -402,87 +290,11 @@ impl SendError {
     }
 }
 
-impl<'a> Message<'a> {
-    fn new(alert: &Alert<'a>, public_url: &str) -> Self {
-        let finding = alert.finding;
-        Self {
-            event: if alert.until.is_some() {
-                "resolved"
-            } else {
-                "opened"
-            },
-            cluster: alert.cluster,
-            incident: alert.incident,
-            code: finding.code().into(),
-            severity: finding.severity,
-            about: &finding.about,
-            sentence: finding.statement.to_string(),
-            fact: finding.statement.fact(),
-            since: alert.since,
-            until: alert.until,
-            url: link(public_url, alert.cluster, &finding.about, alert.at),
-        }
-    }
-}
-
-impl Format {
-    fn body(self, message: &Message<'_>) -> String {
-        let body = match self {
-            Self::Slack => {
-                serde_json::to_string(&serde_json::json!({ "text": slack_text(message) }))
-            }
-            Self::Json => serde_json::to_string(message),
-        };
-
-        // Both can always be serialised.
-        body.unwrap_or_default()
-    }
-}
-
-/// The page of the lock or queue, at a moment or in the present.
-fn link(public_url: &str, cluster: &str, about: &FindingScope, at: Option<Timestamp>) -> String {
-    let page = match about {
-        FindingScope::Lock(_) => "lock",
-        FindingScope::Queue(_) => "queue",
-        FindingScope::Directory(_) => "tree",
-        FindingScope::Sessions(_) => "waits",
-    };
-    let url = format!("{public_url}/c/{cluster}/{page}");
-
-    let path = about.path().map(|path| ("path", path.to_string()));
-    let at = at.map(|at| ("at", at.to_string()));
-    let parameters = path.into_iter().chain(at);
-    reqwest::Url::parse_with_params(&url, parameters).map_or(url, String::from)
-}
-
-fn slack_text(message: &Message<'_>) -> String {
-    // Otherwise the name of a client could mention a whole channel.
-    let escape = |text: &str| {
-        let text = escape_invisible(text);
-        text.replace('&', "&amp;")
-            .replace('<', "&lt;")
-            .replace('>', "&gt;")
-    };
-
-    let state = match (message.until, message.severity) {
-        (Some(_), _) => ":large_green_circle: *Resolved",
-        (None, Severity::Critical) => ":red_circle: *Critical",
-        (None, Severity::Warn) => ":large_orange_circle: *Warning",
-        (None, Severity::Info) => ":large_blue_circle: *Info",
-    };
-    let name = message.code.replace('_', " ");
-    let title = escape(&format!("{name}, {} ({})", message.about, message.cluster));
-
-    format!(
-        "{state}: {title}*\n{}\n<{}|Open in Zooscope>",
-        escape(&message.sentence),
-        message.url
-    )
-}
-
 #[cfg(test)]
 mod tests {
+    use zooscope_cluster::IncidentRecord;
     use zooscope_protocol::fact::Client;
+    use zooscope_protocol::{FindingFact, FindingScope, Timestamp, ZnodePath};
 
     use super::*;
 
@@ -509,16 +321,24 @@ mod tests {
         Finding::new(fact, severity, FindingScope::Lock(lock), Vec::new())
     }
 
-    fn alert(finding: &Finding, announced: Option<Severity>, is_open: bool) -> Alert<'_> {
-        let until = (!is_open).then_some(Timestamp(5_000));
-        Alert {
-            cluster: "prod",
-            incident: 7,
-            finding,
+    fn incident(severity: Severity, is_open: bool) -> IncidentRecord {
+        IncidentRecord {
+            id: 7,
+            finding: finding(severity),
             since: Timestamp(1_000),
-            until,
-            at: until,
+            until: (!is_open).then_some(Timestamp(5_000)),
+            sessions: Vec::new(),
+            muted_until: None,
+            announced: None,
+        }
+    }
+
+    fn change(incident: &IncidentRecord, announced: Option<Severity>) -> IncidentChange<'_> {
+        IncidentChange {
+            cluster: "prod",
+            incident,
             announced,
+            recorded_at: incident.until,
         }
     }
 
@@ -538,16 +358,16 @@ mod tests {
             (Critical, Some(Critical), false, true, true),
             (Critical, None, false, false, false),
         ] {
-            let finding = finding(severity);
-            let alert = alert(&finding, announced, is_open);
-            assert_eq!(receiver().needs(&alert), to_default, "{alert:?}");
-            assert_eq!(pager.needs(&alert), to_pager, "{alert:?}");
+            let incident = incident(severity, is_open);
+            let change = change(&incident, announced);
+            assert_eq!(receiver().needs(&change), to_default, "{change:?}");
+            assert_eq!(pager.needs(&change), to_pager, "{change:?}");
         }
     }
 
     #[test]
     fn receiver_filters_by_code_and_path() {
-        let finding = finding(Severity::Warn);
+        let incident = incident(Severity::Warn, true);
         let pattern = |path: &str| Some(PathPattern::parse(path).unwrap());
         for (codes, path, expected) in [
             (vec![], pattern("/locks/**"), true),
@@ -567,7 +387,7 @@ mod tests {
             };
 
             assert_eq!(
-                receiver.needs(&alert(&finding, None, true)),
+                receiver.needs(&change(&incident, None)),
                 expected,
                 "{receiver:?}"
             );
@@ -576,9 +396,8 @@ mod tests {
 
     #[test]
     fn slack_message_is_escaped_and_links_to_the_moment() {
-        let finding = finding(Severity::Critical);
-        let message = Message::new(&alert(&finding, None, false), "https://zk.example");
-        let body = Format::Slack.body(&message);
+        let alert = Alert::new(&change(&incident(Severity::Critical, false), None));
+        let body = alert.message("https://zk.example").body(Format::Slack);
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
         assert!(
             text.contains("waiting long, /locks/a&amp;b (prod)"),

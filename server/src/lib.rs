@@ -234,7 +234,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let alerts = Alerts::start(
         &config.alerts,
         &config.data_dir,
-        config.public_url(address),
+        &config.public_url(address),
         authorizer.clone(),
         metrics.clone(),
         &tasks,

@@ -277,6 +277,70 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     assert_eq!(scopes, [&json!("/open/lock")]);
 }
 
+fn hide_rule(path: &str) -> String {
+    format!("[[policy]]\npath = '{path}/**'\ndeny = {{ viewer = ['view'] }}\n")
+}
+
+async fn wait_for_open_incidents(console: &ApiClient, count: u32) {
+    eventually(
+        &format!("{count} incidents are open"),
+        INCIDENT_TIMEOUT,
+        async || {
+            let page: IncidentPage = console.get_json("/clusters/test/incidents").await;
+            if page.open == count {
+                Ok(())
+            } else {
+                Err(page)
+            }
+        },
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn waiting_alerts_follow_new_rules() {
+    let port = unused_port();
+    let config = format!("{THRESHOLDS}[[alert]]\nurl = 'http://127.0.0.1:{port}'\n");
+    let fixture = Fixture::start_with(options(), &config).await;
+    let console = &fixture.console;
+    let kazoo = fixture.kazoo().await;
+    let locks = ["/hidden/lock", "/masked/lock"];
+    for lock in locks {
+        block_lock(&kazoo, lock).await;
+    }
+
+    // Both alerts wait, because the receiver is down.
+    wait_for_open_incidents(console, 2).await;
+    console.wait_for_log("cannot deliver an alert", 1).await;
+    let mask = "[[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
+    console.add_rules(&(hide_rule("/hidden") + mask)).await;
+
+    let receiver = AlertReceiver::start(port).await;
+    let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
+    assert_eq!(opened["about"], json!({"lock": "/masked/lock"}));
+    let sentence = opened["sentence"].as_str().unwrap();
+    assert!(sentence.starts_with("(masked) (session 0x"), "{opened}");
+    assert!(!opened.to_string().contains("#waiter"), "{opened}");
+
+    // The incident that the receiver never saw ends first, so its alert would arrive first.
+    console.add_rules(&hide_rule("/masked")).await;
+    kazoo.release("/hidden/lock#holder").await.unwrap();
+    wait_for_open_incidents(console, 1).await;
+    kazoo.release("/masked/lock#holder").await.unwrap();
+
+    let messages = receiver.wait_for_messages(2, INCIDENT_TIMEOUT).await;
+    let resolved = &messages[1];
+    assert_eq!(
+        (
+            &resolved["event"],
+            &resolved["incident"],
+            &resolved["about"]
+        ),
+        (&json!("resolved"), &opened["incident"], &Value::Null)
+    );
+    assert!(!resolved.to_string().contains("masked"), "{resolved}");
+}
+
 #[tokio::test]
 async fn test_alert_reports_whether_it_arrives() {
     let port = unused_port();

@@ -1,0 +1,218 @@
+//! The undelivered alerts of one receiver, saved in the data folder.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
+
+use super::Receiver;
+use super::message::Alert;
+use crate::secret::sha256;
+use crate::storage::write_atomic_unsynced;
+use crate::telemetry::error_chain;
+
+pub(super) const QUEUE_LENGTH: usize = 1_000;
+/// Muted incidents are never resolved, so the oldest ones are forgotten.
+const MAX_UNRESOLVED: usize = 5_000;
+
+#[derive(Debug)]
+pub(super) struct Outbox {
+    file: PathBuf,
+    state: State,
+    incoming: mpsc::Receiver<Alert>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct State {
+    pending: VecDeque<PendingAlert>,
+    /// The incidents whose opening may have reached the receiver, by cluster and number. The oldest first.
+    unresolved: VecDeque<(String, u64)>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum PendingAlert {
+    Typed(Box<Alert>),
+    /// A message for Slack that an earlier version has saved. It cannot be redacted again.
+    Worded(String),
+}
+
+/// A body in the format `json` that an earlier version has saved.
+#[derive(Debug, Deserialize)]
+struct LegacyBody {
+    cluster: String,
+    incident: u64,
+    code: FindingCode,
+    severity: Severity,
+    about: FindingScope,
+    sentence: String,
+    since: Timestamp,
+    until: Option<Timestamp>,
+    url: String,
+}
+
+impl Outbox {
+    pub(super) fn open(
+        data_dir: &Path,
+        receiver: &Receiver,
+        incoming: mpsc::Receiver<Alert>,
+    ) -> Self {
+        let file = data_dir.join(file_name(receiver));
+        let saved = std::fs::read(&file).ok();
+        let state = saved.and_then(|json| State::parse(&json));
+
+        Self {
+            file,
+            state: state.unwrap_or_default(),
+            incoming,
+        }
+    }
+
+    /// Waits for an alert.
+    pub(super) async fn oldest(&mut self) -> Option<PendingAlert> {
+        if self.state.pending.is_empty() {
+            let alert = self.incoming.recv().await?;
+            self.state.push(alert);
+            self.save().await;
+        }
+
+        self.state.pending.front().cloned()
+    }
+
+    pub(super) async fn remove_oldest(&mut self) {
+        if let Some(PendingAlert::Typed(alert)) = self.state.pending.pop_front()
+            && alert.until.is_some()
+        {
+            let unresolved = &mut self.state.unresolved;
+            unresolved.retain(|incident| !is_about(&alert, incident));
+        }
+
+        self.save().await;
+    }
+
+    /// Records that the oldest alert may have reached the receiver.
+    pub(super) fn mark_oldest_as_sent(&mut self) {
+        let Some(PendingAlert::Typed(alert)) = self.state.pending.front() else {
+            return;
+        };
+        if alert.until.is_some() || self.is_unresolved(alert) {
+            return;
+        }
+
+        let incident = (alert.cluster.clone(), alert.incident);
+        if self.state.unresolved.len() >= MAX_UNRESOLVED {
+            self.state.unresolved.pop_front();
+        }
+        self.state.unresolved.push_back(incident);
+    }
+
+    /// Whether the receiver may consider the incident of an alert open.
+    pub(super) fn is_unresolved(&self, alert: &Alert) -> bool {
+        let mut unresolved = self.state.unresolved.iter();
+        unresolved.any(|incident| is_about(alert, incident))
+    }
+
+    /// Saves the alerts that arrive until `work` is done.
+    pub(super) async fn save_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            let has_room = self.state.pending.len() < QUEUE_LENGTH;
+            tokio::select! {
+                result = &mut work => return result,
+                Some(alert) = self.incoming.recv(), if has_room => self.state.push(alert),
+            }
+            self.save().await;
+        }
+    }
+
+    pub(super) async fn save(&mut self) {
+        while self.state.pending.len() < QUEUE_LENGTH
+            && let Ok(alert) = self.incoming.try_recv()
+        {
+            self.state.push(alert);
+        }
+
+        let file = self.file.clone();
+        let json = serde_json::to_vec(&self.state).unwrap_or_default();
+        let written = tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json));
+        if let Ok(Err(error)) = written.await {
+            let error = error_chain(&error);
+            tracing::warn!(error, "cannot save the undelivered alerts");
+        }
+    }
+}
+
+impl State {
+    /// Earlier versions have saved a list of finished bodies.
+    fn parse(json: &[u8]) -> Option<Self> {
+        let Ok(bodies) = serde_json::from_slice::<Vec<String>>(json) else {
+            return serde_json::from_slice(json).ok();
+        };
+
+        let convert = |body: String| match serde_json::from_str::<LegacyBody>(&body) {
+            Ok(legacy) => PendingAlert::Typed(Box::new(legacy.into())),
+            Err(_) => PendingAlert::Worded(body),
+        };
+
+        Some(Self {
+            pending: bodies.into_iter().map(convert).collect(),
+            unresolved: VecDeque::new(),
+        })
+    }
+
+    fn push(&mut self, alert: Alert) {
+        self.pending.push_back(PendingAlert::Typed(Box::new(alert)));
+    }
+}
+
+impl From<LegacyBody> for Alert {
+    fn from(body: LegacyBody) -> Self {
+        let at = reqwest::Url::parse(&body.url).ok().and_then(|url| {
+            let (_, at) = url.query_pairs().find(|(key, _)| key == "at")?;
+            at.parse().ok()
+        });
+
+        let finding = Finding {
+            statement: Statement::without_fact(body.code, body.sentence),
+            severity: body.severity,
+            about: body.about,
+            members: Vec::new(),
+        };
+
+        Self {
+            cluster: body.cluster,
+            incident: body.incident,
+            code: body.code,
+            severity: body.severity,
+            finding: Some(finding),
+            since: body.since,
+            until: body.until,
+            at,
+        }
+    }
+}
+
+fn is_about(alert: &Alert, (cluster, incident): &(String, u64)) -> bool {
+    alert.incident == *incident && alert.cluster == *cluster
+}
+
+/// Depends on the receiver's settings: after a change of the configuration, saved alerts must not reach another receiver.
+fn file_name(receiver: &Receiver) -> String {
+    let Receiver {
+        url,
+        format,
+        codes,
+        min_severity,
+        path,
+        role,
+        ..
+    } = receiver;
+
+    let path = path.as_ref().map(ToString::to_string);
+    let identity = serde_json::json!([url.expose(), format, codes, min_severity, path, role]);
+    let hash = sha256(identity.to_string().as_bytes());
+    format!("alerts-{}.json", hex::encode(&hash[..8]))
+}
