@@ -190,7 +190,7 @@ pub struct ContentionRow {
 pub struct Incident {
     /// Its number in the cluster.
     pub id: u64,
-    /// The finding at its highest severity.
+    /// The newest finding at its highest severity.
     #[serde(flatten)]
     pub finding: Finding,
     /// When the finding began.

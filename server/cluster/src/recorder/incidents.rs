@@ -33,7 +33,7 @@ const MAX_SESSIONS: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The finding at its peak severity.
+    /// The newest finding at its peak severity.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
@@ -167,26 +167,25 @@ impl Incidents {
         self.close_old(&present, now);
     }
 
-    /// The sessions and the severity of an incident only grow.
+    /// The sessions and the severity of an incident only grow. Other changes of its finding are saved with the next one of these.
     fn observe(&mut self, id: u64, finding: &Finding, sessions: Vec<SessionId>) {
         let Some(record) = self.records.get_mut(&id) else {
             return;
         };
 
-        let is_worse = finding.severity > record.finding.severity;
         let room = MAX_SESSIONS.saturating_sub(record.sessions.len());
         let is_new = |session: &SessionId| !record.sessions.contains(session);
         let new: Vec<SessionId> = sessions.into_iter().filter(is_new).take(room).collect();
-        if !is_worse && new.is_empty() {
-            return;
+        if finding.severity > record.finding.severity || !new.is_empty() {
+            Arc::make_mut(record).sessions.extend(new);
+            self.unsaved.insert(id);
         }
 
-        let record = Arc::make_mut(record);
-        record.sessions.extend(new);
-        if is_worse {
-            record.finding = finding.clone();
+        // A statement without a fact equals one with the same sentence, but cannot be redacted.
+        let is_outdated = record.finding != *finding || record.finding.statement.fact().is_none();
+        if is_outdated && finding.severity >= record.finding.severity {
+            Arc::make_mut(record).finding = finding.clone();
         }
-        self.unsaved.insert(id);
     }
 
     fn open(
@@ -384,6 +383,7 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 mod tests {
     use std::time::Instant;
 
+    use zooscope_protocol::FindingFact;
     use zooscope_protocol::fact::Statement;
 
     use super::super::summary::SummaryDatabase;
@@ -492,6 +492,26 @@ mod tests {
         );
         assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["246+Warn"]);
         assert_eq!(run.newest().id, 2);
+    }
+
+    #[test]
+    fn open_incident_has_the_current_fact() {
+        let herd = |session_count, severity| {
+            let path = ZnodePath::parse("/l").unwrap();
+            let fact = FindingFact::Herd {
+                znode: (&path).into(),
+                session_count,
+            };
+            Finding::new(fact, severity, FindingScope::Lock(path), Vec::new())
+        };
+
+        let mut run = Simulation::new();
+        run.run(11, &[herd(200, Severity::Critical)]);
+        assert_eq!(run.run(1, &[herd(300, Severity::Critical)]), [""; 0]);
+        assert_eq!(run.newest().finding, herd(300, Severity::Critical));
+
+        run.run(1, &[herd(100, Severity::Warn)]);
+        assert_eq!(run.newest().finding, herd(300, Severity::Critical));
     }
 
     #[test]
