@@ -2,13 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior};
+use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zooscope_system::clock::Clock;
 use zooscope_system::error_chain;
-use zooscope_system::storage::{create_private_folder, private_file};
+use zooscope_system::storage::{create_private_folder, open_database, private_file};
 
 use super::periods::is_damage;
 
@@ -16,7 +15,9 @@ use super::periods::is_damage;
 pub(super) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
 
 const FILE: &str = "summary.db";
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Earlier versions have created the tables of the first step without a version number.
+const MIGRATIONS: &[&str] = &[SCHEMA];
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
 /// `damage` has the time at which this file replaced a damaged one.
@@ -131,12 +132,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     }
 
     private_file().append(true).open(path).ok();
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(path, flags)?;
-    connection.busy_timeout(BUSY_TIMEOUT)?;
-    connection.pragma_update(None, "journal_mode", "wal")?;
-    connection.pragma_update(None, "synchronous", "normal")?;
-    connection.execute_batch(SCHEMA)?;
+    let (connection, _) = open_database(path, "normal", MIGRATIONS)?;
     Ok(connection)
 }
 
@@ -157,7 +153,7 @@ fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
 
 fn open_in_memory() -> rusqlite::Result<Connection> {
     let connection = Connection::open_in_memory()?;
-    connection.execute_batch(SCHEMA)?;
+    connection.execute_batch(&MIGRATIONS.concat())?;
     Ok(connection)
 }
 
