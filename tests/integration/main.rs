@@ -31,6 +31,7 @@ mod kazoo_recipes;
 mod mirror;
 mod oidc;
 mod old_audit;
+mod old_recording;
 mod plans;
 mod policy;
 mod private_znodes;
