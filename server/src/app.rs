@@ -11,14 +11,15 @@ use zooscope_cluster::{
 use zooscope_model::Record;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditKind, JournalPage};
+use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
     ContentionMap, Direction, LockTimeline, RecordedPeriod, RecordingGap,
 };
+use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, Role, Stat, Timestamp,
-    ZnodePath,
+    AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -151,11 +152,8 @@ impl MirroredCluster {
     }
 
     /// Adds an action to the list of events.
-    pub fn record_action(&self, path: Option<ZnodePath>, note: String) {
-        self.unredacted
-            .mirror()
-            .journal()
-            .record(EventKind::Action, path, note);
+    pub fn record_action(&self, path: Option<ZnodePath>, note: EventNote) {
+        self.unredacted.mirror().journal().record(path, note);
     }
 
     pub fn stats(&self) -> MirrorStats {
@@ -360,12 +358,12 @@ impl VisibleCluster {
 
     /// Up to `limit` events after number `after` at or below a path, the oldest first.
     pub fn events_after(&self, after: u64, path: Option<&ZnodePath>, limit: usize) -> JournalPage {
-        let is_visible = |event: &Event| self.visibility.can_see_event(event);
-        self.cluster
-            .unredacted
-            .mirror()
-            .journal()
-            .page(after, path, limit, is_visible)
+        let is_visible = |event: &Event| event.is_visible_to(&self.visibility);
+        let journal = self.cluster.unredacted.mirror().journal();
+
+        let mut page = journal.page(after, path, limit, is_visible);
+        page.events.redact(&self.visibility);
+        page
     }
 
     /// The earlier values of a znode, the newest first. If it was deleted, they start with its last value. Empty if the caller may not
@@ -386,12 +384,12 @@ impl VisibleCluster {
 
     /// The newest events at or below a path.
     pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
-        let is_visible = |event: &Event| self.visibility.can_see_event(event);
-        self.cluster
-            .unredacted
-            .mirror()
-            .journal()
-            .latest(path, limit, is_visible)
+        let is_visible = |event: &Event| event.is_visible_to(&self.visibility);
+        let journal = self.cluster.unredacted.mirror().journal();
+
+        let mut latest = journal.latest(path, limit, is_visible);
+        latest.events.redact(&self.visibility);
+        latest
     }
 
     /// How long clients were blocked, without hidden locks. Blocks.

@@ -24,6 +24,7 @@ use zooscope_protocol::action::{Confirmation, Prompt};
 use zooscope_protocol::api::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
+use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
@@ -33,6 +34,7 @@ pub use filter::{Filter, OutcomeFilter};
 pub use store::ZnodeSnapshot;
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
+use crate::auth::LOOPBACK_SUBJECT;
 use crate::auth::Principal;
 use crate::clock;
 use crate::config;
@@ -81,12 +83,16 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// A summary with user, action, outcome and reason.
-pub fn describe_action(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> String {
-    let outcome = outcome.map_or("running", Into::into);
-    let detail = || entry.detail.as_ref().map(ToString::to_string);
-    let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
-    format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)
+/// The note for the event of an entry. `outcome` is `None` while the action is running.
+pub fn event_note(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> EventNote {
+    let is_local = entry.subject == LOOPBACK_SUBJECT;
+    EventNote::Action {
+        kind: entry.kind,
+        user: (!is_local).then(|| Verbatim::new(&entry.who)),
+        outcome,
+        reason: entry.reason.as_ref().map(Verbatim::new),
+        detail: entry.detail.clone().filter(|_| entry.reason.is_none()),
+    }
 }
 
 /// The plan of an intent without its messages and its confirmation, which another version may have written. `None` for other

@@ -25,6 +25,9 @@ pub use authorizer::{Authorizer, Justification, Permit};
 pub use permission::Permission;
 pub use visibility::Visibility;
 
+/// The subject of all callers while authentication is off.
+pub const LOOPBACK_SUBJECT: &str = "loopback";
+
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
@@ -56,7 +59,7 @@ impl Principal {
     pub fn loopback(address: IpAddr, role: Role) -> Self {
         Self::new(
             AuthMode::None,
-            "loopback".to_owned(),
+            LOOPBACK_SUBJECT.to_owned(),
             "loopback",
             role,
             address,

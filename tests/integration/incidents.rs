@@ -132,12 +132,12 @@ async fn long_wait_is_alerted_once_and_resolved() {
         "{ended:?}"
     );
 
-    let notes: Vec<&str> = ended
+    let notes: Vec<String> = ended
         .actions
         .iter()
-        .filter_map(|action| action.note.as_deref())
+        .filter_map(|action| action.note.as_ref().map(ToString::to_string))
         .collect();
-    assert_eq!(notes, ["release by loopback: done; requested by a test"]);
+    assert_eq!(notes, ["Force-released by local user: requested by a test"]);
 
     let report = console
         .send(console.request("GET", &url).header(ACCEPT, "text/markdown"))
@@ -145,7 +145,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert_eq!(report.media_type, "text/markdown");
 
     assert!(
-        report.text.contains("waiting long, /locks/pay") && report.text.contains(notes[0]),
+        report.text.contains("waiting long, /locks/pay") && report.text.contains(&notes[0]),
         "{}",
         report.text
     );

@@ -69,7 +69,8 @@ async fn journal_gaps(console: &Console) -> Vec<String> {
         .events
         .into_iter()
         .filter(|event| event.kind == EventKind::Gap);
-    gaps.filter_map(|event| event.note).collect()
+    gaps.filter_map(|event| Some(event.note?.to_string()))
+        .collect()
 }
 
 #[tokio::test]

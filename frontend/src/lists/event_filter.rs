@@ -64,7 +64,11 @@ impl EventFilter {
         }
 
         let path = event.path.clone().unwrap_or_else(ZnodePath::root);
-        let note = event.note.as_deref().unwrap_or_default();
+        let note = event
+            .note
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let contains = |word: &String| {
             path.as_str().to_lowercase().contains(word) || note.to_lowercase().contains(word)
         };
@@ -85,12 +89,14 @@ impl EventFilter {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::Timestamp;
+    use zooscope_protocol::event::EventNoteCode;
+    use zooscope_protocol::fact::Statement;
 
     use super::*;
 
     fn event(kind: EventKind, path: &str) -> Event {
         let path = ZnodePath::parse(path).ok();
-        let note = Some("Outcome done".to_owned());
+        let note = Statement::without_fact(EventNoteCode::Action, "Outcome done".to_owned());
         Event {
             seq: 1,
             at: Timestamp(0),
@@ -98,7 +104,7 @@ mod tests {
             path,
             zxid: None,
             previous_zxid: None,
-            note,
+            note: Some(Box::new(note)),
         }
     }
 

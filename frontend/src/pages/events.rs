@@ -38,7 +38,10 @@ const COLUMNS: &[Column<Event>] = &[
         if event.kind == EventKind::DataChanged {
             return view! { <span class="link">{SHOW_CHANGE}</span> }.into_any();
         }
-        let note = event.note.as_deref().map(escape_invisible);
+        let note = event
+            .note
+            .as_ref()
+            .map(|note| escape_invisible(&note.to_string()));
         view! { <span class="cut" title=note.clone()>{note.clone()}</span> }.into_any()
     }),
     Column::new("c-zxid right mono quiet", "zxid", |event| {
@@ -351,7 +354,10 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
 
 pub(crate) fn event_line(event: Event) -> impl IntoView {
     let path = event.path.as_ref().map(|path| path_text(path.as_str()));
-    let note = event.note.as_deref().map(escape_invisible);
+    let note = event
+        .note
+        .as_ref()
+        .map(|note| escape_invisible(&note.to_string()));
     let change = event_route(&event)
         .filter(|_| event.kind == EventKind::DataChanged)
         .map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Timestamp, ZnodePath, Zxid};
+use crate::api::{AuditDetail, AuditKind, AuditOutcome};
+use crate::fact::{Statement, Verbatim, fact};
+use crate::redact::{Reader, Redact, nothing_to_redact};
+use crate::{ClusterStatus, Timestamp, ZnodePath, Zxid};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -20,7 +23,8 @@ pub struct Event {
     /// `mzxid` is greater.
     pub previous_zxid: Option<Zxid>,
     /// Details, such as the duration of a gap or the outcome of an action.
-    pub note: Option<String>,
+    // Boxed, because the journal has many events, and few of them have a note.
+    pub note: Option<Box<Statement<EventNote>>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,4 +43,65 @@ pub enum EventKind {
     Status,
     /// A user acted with this console.
     Action,
+}
+
+fact!(
+    #[code(EventNoteCode)]
+    /// The details of an event that is not a change of a znode.
+    pub enum EventNote {
+        /// The console was disconnected.
+        Gap {
+            duration_ms: u64,
+            /// The number of znodes that differ afterwards.
+            changed_znodes: Option<u64>,
+            rollback: Option<ZxidRollback>,
+        },
+        Status {
+            status: ClusterStatus,
+            error: Option<Verbatim>,
+        },
+        /// An entry of the audit log.
+        Action {
+            kind: AuditKind,
+            /// `null` for a user of the console's machine, while authentication is off.
+            user: Option<Verbatim>,
+            /// `null` while it is running.
+            outcome: Option<AuditOutcome>,
+            reason: Option<Verbatim>,
+            /// Only without a reason.
+            detail: Option<Statement<AuditDetail>>,
+        },
+    }
+);
+
+fact!(
+    /// ZooKeeper went back to an earlier state.
+    pub struct ZxidRollback {
+        pub from: Zxid,
+        pub to: Zxid,
+    }
+);
+
+nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus);
+
+impl Event {
+    /// Whether its znode, if any, is not hidden.
+    pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
+        self.path.as_ref().is_none_or(|path| reader.can_see(path))
+    }
+
+    /// The fact of its note. `None` without a note, and for an event from the stream.
+    pub fn fact(&self) -> Option<&EventNote> {
+        self.note.as_ref()?.fact()
+    }
+}
+
+/// Removes the events at hidden znodes.
+impl Redact for Vec<Event> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.retain(|event| event.is_visible_to(reader));
+        for note in self.iter_mut().filter_map(|event| event.note.as_mut()) {
+            note.redact(reader);
+        }
+    }
 }

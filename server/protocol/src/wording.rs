@@ -5,6 +5,7 @@
 
 mod audit;
 mod effect;
+mod event;
 mod finding;
 mod guard;
 mod refusal;

@@ -24,9 +24,7 @@ use super::transaction::{
     read_znodes,
 };
 use crate::app::{App, MirroredCluster};
-use crate::audit::{
-    AuditError, AuditLog, ZnodeSnapshot, describe_action, new_action, recorded_plan,
-};
+use crate::audit::{AuditError, AuditLog, ZnodeSnapshot, event_note, new_action, recorded_plan};
 use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
 use crate::clock;
@@ -585,7 +583,7 @@ async fn record_verdict(
     let outcome = AuditOutcome::from(outcome);
     app.metrics.count_action(entry, outcome);
 
-    let note = describe_action(entry, Some(outcome));
+    let note = event_note(entry, Some(outcome));
     let path = entry
         .path
         .as_deref()

@@ -21,8 +21,8 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Event, Finding, FindingCode, Item,
-    Lock, Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
+    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Finding, FindingCode, Item, Lock,
+    Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
 use super::permission::named_paths;
@@ -79,10 +79,6 @@ impl Visibility {
 
     pub fn can_see_data(&self, path: &ZnodePath) -> bool {
         self.can_see(path) && !self.masked.iter().any(|pattern| pattern.covers(path))
-    }
-
-    pub fn can_see_event(&self, event: &Event) -> bool {
-        event.path.as_ref().is_none_or(|path| self.can_see(path))
     }
 
     /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.

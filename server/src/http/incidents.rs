@@ -15,12 +15,13 @@ use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
+use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use crate::app::ClusterContext;
-use crate::audit::{Filter, describe_action};
+use crate::audit::{Filter, event_note};
 use crate::auth::Permission;
 use crate::clock;
 use crate::telemetry::error_chain;
@@ -217,12 +218,7 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
         .filter(is_action)
         .map(to_event)
         .collect();
-    actions.retain(|action| {
-        action
-            .path
-            .as_ref()
-            .is_none_or(|path| visibility.can_see(path))
-    });
+    actions.redact(&visibility);
 
     records
         .into_iter()
@@ -244,7 +240,7 @@ fn to_event(entry: &AuditEntry) -> Event {
         .path
         .as_deref()
         .and_then(|path| ZnodePath::parse(path).ok());
-    let note = Some(describe_action(entry, entry.outcome));
+    let note = Some(Box::new(event_note(entry, entry.outcome).into()));
 
     Event {
         seq: entry.seq,
@@ -321,7 +317,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
             .unwrap_or_default();
         let note = escape_markdown(&format!(
             "{}{location}",
-            note.as_deref().unwrap_or_default()
+            note.as_ref().map(ToString::to_string).unwrap_or_default()
         ));
         text += &format!("- {at:#}: {note}\n");
     }
@@ -407,8 +403,8 @@ mod tests {
              1970-01-01 00:00:00 UTC.\n\n- Cluster: prod\n\
              - Severity: critical\n- Start: 1970-01-01 00:01:00 UTC\n- End: 1970-01-01 00:03:05 UTC\n- Duration: 2m 5s\n\
              - Affected sessions: `0x0000000000000001`\n\n## Actions\n\n\
-             - 1970-01-01 00:01:20 UTC: evict by ann: done; it \\*hung\\*\n\
-             - 1970-01-01 00:03:06 UTC: release by ann: done; it \\*hung\\* (/locks/pay/a)\n"
+             - 1970-01-01 00:01:20 UTC: Evicted by ann: it \\*hung\\*\n\
+             - 1970-01-01 00:03:06 UTC: Force-released by ann: it \\*hung\\* (/locks/pay/a)\n"
         );
     }
 }

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::event::EventNote;
 use zooscope_protocol::{
     ChildRange, ClusterStatus, Content, EventKind, SubscriptionId, View, ZnodePath,
 };
@@ -112,7 +113,10 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         .iter()
         .rev()
         .find(|event| event.kind == EventKind::Gap);
-    let reported = gap.and_then(|gap| number_before(gap.note.as_deref()?, " znodes differ"));
+    let reported = match gap.and_then(|gap| gap.fact()) {
+        Some(EventNote::Gap { changed_znodes, .. }) => changed_znodes.map(|count| count as usize),
+        _ => None,
+    };
 
     for (directory, id) in views.iter().enumerate().take(changed + created + deleted) {
         let Some(Content::Children(list)) = stream.content(*id) else {
@@ -150,8 +154,4 @@ async fn next_changed_screen(stream: &mut StreamClient, views: &[SubscriptionId]
             return index;
         }
     }
-}
-
-fn number_before(text: &str, what: &str) -> Option<usize> {
-    text.split_once(what)?.0.rsplit(' ').next()?.parse().ok()
 }

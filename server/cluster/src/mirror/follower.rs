@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_model::{SessionReport, Tree, diff};
+use zooscope_protocol::event::{EventNote, ZxidRollback};
 use zooscope_protocol::{
     ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
 };
@@ -281,11 +282,6 @@ impl Follower {
     /// Records in the journal what an interruption has hidden, and whether the ensemble went back in the meantime.
     fn report_gap(&mut self, active: &ActiveSession, before: &Tree, after: &Tree, since: Instant) {
         let differences = diff(before, after);
-        let seconds = since.elapsed().as_secs_f64();
-        let changed = differences.len();
-        let mut note = format!(
-            "disconnected for {seconds:.1} s; {changed} znodes differ; events in between are missing"
-        );
 
         // A read-only server may just be behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
@@ -294,13 +290,10 @@ impl Follower {
 
         // After an election, only the leader reports the new epoch until its first transaction.
         let is_transaction = from.0 as u32 != 0;
-        if has_quorum
-            && ((is_transaction && to < from) || has_older_znode(before, after, &differences))
-        {
+        let went_back = has_quorum
+            && ((is_transaction && to < from) || has_older_znode(before, after, &differences));
+        if went_back {
             tracing::warn!(cluster = self.options.name, %from, %to, "ZooKeeper went back to an earlier state");
-            note.push_str(&format!(
-                "; ZooKeeper went back to an earlier state, from zxid {from} to {to}"
-            ));
 
             self.writer.info.rollback = Some(Rollback {
                 at: self.writer.mirror.clock().now(),
@@ -309,10 +302,12 @@ impl Follower {
             });
         }
 
-        self.writer
-            .mirror
-            .journal()
-            .record(EventKind::Gap, None, note);
+        let note = EventNote::Gap {
+            duration_ms: u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX),
+            changed_znodes: Some(differences.len() as u64),
+            rollback: went_back.then_some(ZxidRollback { from, to }),
+        };
+        self.writer.mirror.journal().record(None, note);
     }
 
     fn warn(&mut self, message: &str, error: &Error) {

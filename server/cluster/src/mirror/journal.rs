@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::event::EventNote;
 use zooscope_protocol::view;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::Clock;
@@ -30,7 +31,13 @@ impl Journal {
     }
 
     /// Records an event of the console.
-    pub fn record(&self, kind: EventKind, path: Option<ZnodePath>, note: String) {
+    pub fn record(&self, path: Option<ZnodePath>, note: EventNote) {
+        let kind = match note {
+            EventNote::Gap { .. } => EventKind::Gap,
+            EventNote::Status { .. } => EventKind::Status,
+            EventNote::Action { .. } => EventKind::Action,
+        };
+
         self.add(|seq, at| Event {
             seq,
             at,
@@ -38,7 +45,7 @@ impl Journal {
             path,
             zxid: None,
             previous_zxid: None,
-            note: Some(note),
+            note: Some(Box::new(note.into())),
         });
     }
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_model::{Declarations, Record, Revision, SessionReport, Tree, Znode};
+use zooscope_protocol::event::EventNote;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
-    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath,
-    Zxid,
+    Bytes, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
 };
 use zooscope_system::clock::Clock;
 
@@ -314,11 +315,10 @@ impl Writer {
 
         if self.info.status != status {
             self.info.since = self.mirror.clock().now();
-            let note = match &error {
-                Some(error) => format!("{}: {error}", describe_status(status)),
-                None => describe_status(status).to_owned(),
-            };
-            self.mirror.journal().record(EventKind::Status, None, note);
+            let error = error.as_ref().map(Verbatim::new);
+            self.mirror
+                .journal()
+                .record(None, EventNote::Status { status, error });
         }
 
         self.info.status = status;
@@ -387,17 +387,6 @@ impl PackingPolicy {
             self.max_znodes.max(znodes)
         };
         due
-    }
-}
-
-fn describe_status(status: ClusterStatus) -> &'static str {
-    match status {
-        ClusterStatus::Connecting => "connecting",
-        ClusterStatus::Scanning => "scanning",
-        ClusterStatus::Live => "live",
-        ClusterStatus::Stale => "stale",
-        ClusterStatus::ReadOnly => "the server is read-only",
-        ClusterStatus::Failed => "failed",
     }
 }
 

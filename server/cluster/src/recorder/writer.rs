@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{RecordedChanges, Revision, ZnodeChange, views};
+use zooscope_protocol::api::AuditOutcome;
+use zooscope_protocol::event::EventNote;
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
-    ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
+    ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
 };
 use zooscope_system::clock::ClockReading;
 use zooscope_system::error_chain;
@@ -571,16 +573,14 @@ fn find_causes(
         .collect()
 }
 
-/// The note of an action is `KIND by USER: OUTCOME; REASON`, and the reason can be any text.
 fn is_executed_action(event: &Event) -> bool {
-    let parts = event
-        .note
-        .as_ref()
-        .and_then(|note| note.split_once(": done; "));
-    event.kind == EventKind::Action
-        && parts.is_some_and(|(before, _)| {
-            !before.contains(": refused; ") && !before.contains(": unknown; ")
+    matches!(
+        event.fact(),
+        Some(EventNote::Action {
+            outcome: Some(AuditOutcome::Done),
+            ..
         })
+    )
 }
 
 fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
@@ -628,26 +628,5 @@ mod tests {
             (6, ContenderEnd::ConsoleAction),
         ];
         assert_eq!(causes, expected, "4 and 5 were deleted one after the other");
-    }
-
-    #[test]
-    fn reason_cannot_mark_an_action_as_executed() {
-        for outcome in ["done", "refused", "unknown"] {
-            let note = Some(format!(
-                "release by ann: {outcome}; restart: done; still stuck"
-            ));
-            let kind = EventKind::Action;
-            let at = Timestamp(0);
-            let event = Event {
-                seq: 1,
-                at,
-                kind,
-                path: None,
-                zxid: None,
-                previous_zxid: None,
-                note,
-            };
-            assert_eq!(is_executed_action(&event), outcome == "done");
-        }
     }
 }

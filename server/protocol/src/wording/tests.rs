@@ -10,6 +10,7 @@ use crate::{SessionId, ZnodePath};
 
 mod audit;
 mod effect;
+mod event;
 mod finding;
 mod guard;
 mod plan_refusal;

@@ -1,0 +1,118 @@
+//! The notes of events. They are short, and have no full stop.
+
+use super::Wording;
+use crate::ClusterStatus;
+use crate::api::{AuditDetail, AuditKind, AuditOutcome};
+use crate::event::{EventNote, ZxidRollback};
+use crate::fact::{Statement, Verbatim};
+
+impl Wording for EventNote {
+    fn sentence(&self) -> String {
+        match self {
+            Self::Gap {
+                duration_ms,
+                changed_znodes,
+                rollback,
+            } => gap(*duration_ms, *changed_znodes, rollback.as_ref()),
+            Self::Status { status, error } => {
+                with_cause(status_name(*status), error.as_ref().map(Verbatim::text))
+            }
+            Self::Action {
+                kind,
+                user,
+                outcome,
+                reason,
+                detail,
+            } => {
+                let user = user.as_ref().map_or("local user", Verbatim::text);
+                let reason = reason.as_ref().map(|reason| reason.text().to_owned());
+                let detail = detail.as_ref().map(Statement::<AuditDetail>::to_string);
+                with_cause(&action(*kind, user, *outcome), reason.or(detail).as_deref())
+            }
+        }
+    }
+}
+
+fn with_cause(summary: &str, cause: Option<&str>) -> String {
+    match cause {
+        Some(cause) => format!("{summary}: {cause}"),
+        None => summary.to_owned(),
+    }
+}
+
+fn gap(duration_ms: u64, changed_znodes: Option<u64>, rollback: Option<&ZxidRollback>) -> String {
+    let seconds = duration_ms as f64 / 1_000.0;
+    let changes = match changed_znodes {
+        Some(1) => "; 1 znode differs".to_owned(),
+        Some(count) => format!("; {count} znodes differ"),
+        None => String::new(),
+    };
+    let rollback = rollback.map_or_else(String::new, |ZxidRollback { from, to }| {
+        format!("; ZooKeeper went back to an earlier state, from zxid {from} to {to}")
+    });
+
+    format!("disconnected for {seconds:.1} s{changes}; events in between are missing{rollback}")
+}
+
+fn status_name(status: ClusterStatus) -> &'static str {
+    match status {
+        ClusterStatus::Connecting => "connecting",
+        ClusterStatus::Scanning => "scanning",
+        ClusterStatus::Live => "live",
+        ClusterStatus::Stale => "stale",
+        ClusterStatus::ReadOnly => "the server is read-only",
+        ClusterStatus::Failed => "failed",
+    }
+}
+
+fn action(kind: AuditKind, user: &str, outcome: Option<AuditOutcome>) -> String {
+    let Some((done, noun)) = action_names(kind) else {
+        return match outcome {
+            Some(AuditOutcome::Done) => format!("By {user}"),
+            Some(outcome) => format!("By {user} ({outcome})"),
+            None => format!("By {user} (running)"),
+        };
+    };
+
+    match outcome {
+        Some(AuditOutcome::Done) => format!("{done} by {user}"),
+        Some(AuditOutcome::Refused) => format!("{noun} by {user} was refused"),
+        Some(AuditOutcome::Denied) => format!("{noun} by {user} was denied"),
+        Some(AuditOutcome::Unknown) => format!("{noun} by {user} has an unknown outcome"),
+        None => format!("{noun} by {user} is running"),
+    }
+}
+
+/// The participle and the noun. `None` for kinds that change no znode: their detail says what happened.
+fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
+    Some(match kind {
+        AuditKind::Release => ("Force-released", "Release"),
+        AuditKind::Revoke => ("Asked to release", "Release request"),
+        AuditKind::Evict => ("Evicted", "Eviction"),
+        AuditKind::Cure => ("Lock unblocked", "Cure"),
+        AuditKind::Requeue => ("Requeued", "Requeue"),
+        AuditKind::GiveBack => ("Given back", "Give-back"),
+        AuditKind::DeadLetter => ("Moved to dead letters", "Move to dead letters"),
+        AuditKind::Replay => ("Replayed", "Replay"),
+        AuditKind::Delete => ("Deleted", "Deletion"),
+        AuditKind::DeleteTree => ("Subtree deleted", "Subtree deletion"),
+        AuditKind::Create => ("Created", "Creation"),
+        AuditKind::SetData => ("Edited", "Edit"),
+        AuditKind::SetAcl => ("ACL changed", "ACL change"),
+        AuditKind::Put => ("Item added", "New item"),
+        AuditKind::Restore => ("Restored", "Restore"),
+        AuditKind::Batch => ("Batch executed", "Batch"),
+        AuditKind::Approval
+        | AuditKind::Bulk
+        | AuditKind::Freeze
+        | AuditKind::Mute
+        | AuditKind::Export
+        | AuditKind::Recipe
+        | AuditKind::Configuration
+        | AuditKind::Login
+        | AuditKind::Logout
+        | AuditKind::SignOut
+        | AuditKind::Archive
+        | AuditKind::Other => return None,
+    })
+}
