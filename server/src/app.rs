@@ -152,8 +152,8 @@ impl MirroredCluster {
     }
 
     /// Adds an action to the list of events.
-    pub fn record_action(&self, path: Option<ZnodePath>, note: EventNote) {
-        self.unredacted.mirror().journal().record(path, note);
+    pub fn record_action(&self, path: ZnodePath, note: EventNote) {
+        self.unredacted.mirror().journal().record(Some(path), note);
     }
 
     pub fn stats(&self) -> MirrorStats {

@@ -95,6 +95,18 @@ pub fn event_note(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> EventNot
     }
 }
 
+/// The znodes at which an action is shown as an event, so that only users who see them get its reason. An eviction has no path of its
+/// own: it is shown at each holder that its plan deletes.
+pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
+    match &entry.path {
+        Some(path) => ZnodePath::parse(path).into_iter().collect(),
+        None => {
+            let steps = plan.into_iter().flat_map(|plan| &plan.steps);
+            steps.filter_map(Step::deletes).cloned().collect()
+        }
+    }
+}
+
 /// The plan of an intent without its messages and its confirmation, which another version may have written. `None` for other
 /// entries, and if the steps cannot be decoded.
 pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {

@@ -11,8 +11,10 @@ use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, write_private_file}
 use reqwest::header::ACCEPT;
 use ring::hmac;
 use serde_json::{Value, json};
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
-use zooscope_protocol::{FindingCode, RefusalCode, Severity};
+use zooscope_protocol::{Action, Event, EventKind, FindingCode, RefusalCode, Severity};
 
 use crate::auth::start_with_users;
 
@@ -339,6 +341,42 @@ async fn waiting_alerts_follow_new_rules() {
         (&json!("resolved"), &opened["incident"], &Value::Null)
     );
     assert!(!resolved.to_string().contains("masked"), "{resolved}");
+}
+
+#[tokio::test]
+async fn eviction_is_shown_only_at_its_locks() {
+    let fixture = start_with_users(&format!("{THRESHOLDS}{}", hide_rule("/hidden"))).await;
+    let kazoo = fixture.kazoo().await;
+    for lock in ["/hidden/lock", "/open/lock"] {
+        block_lock(&kazoo, lock).await;
+    }
+
+    let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
+    wait_for_open_incidents(&bob, 2).await;
+    let holder = bob.wait_for_holder("/hidden/lock").await;
+    let session = holder.session.unwrap();
+    bob.execute_action(&Action::Evict(SessionTarget { session }))
+        .await;
+
+    let action_paths = |events: &[Event]| -> Vec<_> {
+        let actions = events
+            .iter()
+            .filter(|event| event.kind == EventKind::Action);
+        actions.map(|event| event.path.clone()).collect()
+    };
+
+    for (user, expected) in [(&vic, vec![]), (&bob, vec![Some(holder.path)])] {
+        let journal: JournalPage = user.get_json("/clusters/test/events?limit=1000").await;
+        assert_eq!(action_paths(&journal.events), expected);
+
+        let incidents: IncidentPage = user.get_json("/clusters/test/incidents").await;
+        let actions: Vec<Event> = incidents
+            .items
+            .into_iter()
+            .flat_map(|incident| incident.actions)
+            .collect();
+        assert_eq!(action_paths(&actions), expected);
+    }
 }
 
 #[tokio::test]

@@ -24,7 +24,9 @@ use super::transaction::{
     read_znodes,
 };
 use crate::app::{App, MirroredCluster};
-use crate::audit::{AuditError, AuditLog, ZnodeSnapshot, event_note, new_action, recorded_plan};
+use crate::audit::{
+    AuditError, AuditLog, ZnodeSnapshot, event_note, event_paths, new_action, recorded_plan,
+};
 use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
 use crate::clock;
@@ -205,7 +207,7 @@ impl Execution {
             }
         }
 
-        record_verdict(app, cluster, &self.entry, &verdict).await;
+        record_verdict(app, cluster, &self.entry, Some(&self.plan), &verdict).await;
         reach("concluded").await;
 
         if let Some(changes) = AclChange::all_of(&self.plan) {
@@ -489,7 +491,7 @@ impl OpenAction {
                 .run_until_cancelled(self.resolve(&cluster.config))
                 .await
             {
-                record_verdict(&app, &cluster, &self.entry, &verdict).await;
+                record_verdict(&app, &cluster, &self.entry, self.plan.as_ref(), &verdict).await;
             }
         });
     }
@@ -558,6 +560,7 @@ async fn record_verdict(
     app: &App,
     cluster: &MirroredCluster,
     entry: &AuditEntry,
+    plan: Option<&Plan>,
     verdict: &Verdict,
 ) {
     let (outcome, detail, created) = match verdict {
@@ -583,12 +586,9 @@ async fn record_verdict(
     let outcome = AuditOutcome::from(outcome);
     app.metrics.count_action(entry, outcome);
 
-    let note = event_note(entry, Some(outcome));
-    let path = entry
-        .path
-        .as_deref()
-        .and_then(|path| ZnodePath::parse(path).ok());
-    cluster.record_action(path, note);
+    for path in event_paths(entry, plan) {
+        cluster.record_action(path, event_note(entry, Some(outcome)));
+    }
 
     let recorded = async {
         if let Ok(Commit { skipped, .. }) = verdict

@@ -13,7 +13,8 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::event::EventNote;
+use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
@@ -21,7 +22,7 @@ use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use crate::app::ClusterContext;
-use crate::audit::{Filter, event_note};
+use crate::audit::{AuditError, AuditLog, Filter, event_note, event_paths, recorded_plan};
 use crate::auth::Permission;
 use crate::clock;
 use crate::telemetry::error_chain;
@@ -176,54 +177,56 @@ async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) ->
         return Vec::new();
     }
 
-    let cluster = Some(context.name().to_owned());
-    let from = records.iter().map(|record| record.since).min();
-    let to = records
-        .iter()
-        .map(last_action_at)
-        .max()
-        .map(|last| Timestamp(last.0.saturating_add(1)));
+    let last = records.iter().map(last_action_at).max();
     let filter = Filter {
-        cluster,
-        from,
-        to,
+        cluster: Some(context.name().to_owned()),
+        from: records.iter().map(|record| record.since).min(),
+        to: last.map(|last| Timestamp(last.0.saturating_add(1))),
         newest: true,
         ..Filter::default()
     };
-    let entries = context
-        .app
-        .audit
-        .page(filter, MAX_ACTIONS)
-        .await
-        .map(|page| page.items);
 
-    let entries = entries.unwrap_or_else(|error| {
-        tracing::error!(
-            error = error_chain(&error),
-            "cannot read the actions of incidents"
-        );
+    let actions = read_actions(&context.app.audit, filter).await;
+    let mut actions = actions.unwrap_or_else(|error| {
+        let error = error_chain(&error);
+        tracing::error!(error, "cannot read the actions of incidents");
         Vec::new()
     });
 
-    let visibility = context
-        .app
-        .authorizer
-        .visibility(&context.principal, context.name());
-    let is_action = |entry: &&AuditEntry| {
-        entry.kind != AuditKind::Export && entry.outcome != Some(AuditOutcome::Denied)
-    };
-    let mut actions: Vec<Event> = entries
-        .iter()
-        .rev()
-        .filter(is_action)
-        .map(to_event)
-        .collect();
-    actions.redact(&visibility);
+    let authorizer = &context.app.authorizer;
+    actions.redact(&authorizer.visibility(&context.principal, context.name()));
 
     records
         .into_iter()
         .map(|record| to_incident(record, &actions))
         .collect()
+}
+
+/// The events for the entries of the audit log, the oldest first.
+async fn read_actions(audit: &AuditLog, filter: Filter) -> Result<Vec<Event>, AuditError> {
+    let entries = audit.page(filter, MAX_ACTIONS).await?.items;
+    let is_action = |entry: &&AuditEntry| {
+        entry.kind != AuditKind::Export && entry.outcome != Some(AuditOutcome::Denied)
+    };
+
+    let mut events = Vec::new();
+    for entry in entries.iter().rev().filter(is_action) {
+        let plan = match entry.kind {
+            AuditKind::Evict => {
+                let action = audit.action(&entry.audit_id).await?;
+                action.and_then(|action| action.lines.iter().find_map(recorded_plan))
+            }
+            _ => None,
+        };
+
+        let paths = event_paths(entry, plan.as_ref());
+        if paths.is_empty() {
+            events.push(to_event(entry, None));
+        }
+        events.extend(paths.into_iter().map(|path| to_event(entry, Some(path))));
+    }
+
+    Ok(events)
 }
 
 /// The latest time at which an action can belong to an incident.
@@ -235,11 +238,7 @@ fn last_action_at(record: &IncidentRecord) -> Timestamp {
     )
 }
 
-fn to_event(entry: &AuditEntry) -> Event {
-    let path = entry
-        .path
-        .as_deref()
-        .and_then(|path| ZnodePath::parse(path).ok());
+fn to_event(entry: &AuditEntry, path: Option<ZnodePath>) -> Event {
     let note = Some(Box::new(event_note(entry, entry.outcome).into()));
 
     Event {
@@ -253,16 +252,27 @@ fn to_event(entry: &AuditEntry) -> Event {
     }
 }
 
-fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
-    // The eviction of a session has no path.
-    let is_related = |action: &&Event| {
-        (record.since..=last_action_at(&record)).contains(&action.at)
-            && action
-                .path
-                .as_ref()
-                .is_none_or(|path| record.finding.paths().any(|own| path.is_within(own)))
+/// Whether an action is about the znodes of an incident, about the incident itself, or about the whole cluster.
+fn concerns(action: &Event, record: &IncidentRecord) -> bool {
+    if let Some(path) = &action.path {
+        return record.finding.paths().any(|own| path.is_within(own));
+    }
+
+    let Some(EventNote::Action { kind, detail, .. }) = action.fact() else {
+        return false;
     };
 
+    match detail.as_ref().and_then(Statement::fact) {
+        Some(AuditDetail::Muted { incident, .. } | AuditDetail::Unmuted { incident, .. }) => {
+            *incident == record.id
+        }
+        _ => *kind == AuditKind::Freeze,
+    }
+}
+
+fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
+    let period = record.since..=last_action_at(&record);
+    let is_related = |action: &&Event| period.contains(&action.at) && concerns(action, &record);
     let actions = actions.iter().filter(is_related).cloned().collect();
 
     Incident {
@@ -355,13 +365,13 @@ mod tests {
         let outcome = Some(AuditOutcome::Done);
         let reason = Some("it *hung*".to_owned());
 
-        to_event(&AuditEntry {
+        let entry = AuditEntry {
             at: Timestamp(at),
-            path: path.map(str::to_owned),
             outcome,
             reason,
             ..entry
-        })
+        };
+        to_event(&entry, path.map(|path| ZnodePath::parse(path).unwrap()))
     }
 
     #[test]
@@ -391,7 +401,8 @@ mod tests {
         let entries = [
             entry(50_000, Some("/locks/pay/a"), "revoke"),
             entry(70_000, Some("/locks/payroll"), "delete"),
-            entry(80_000, None, "evict"),
+            entry(75_000, None, "evict"),
+            entry(80_000, Some("/locks/pay/a"), "evict"),
             entry(186_000, Some("/locks/pay/a"), "release"),
             entry(200_000, Some("/locks/pay/b"), "release"),
         ];
@@ -403,7 +414,7 @@ mod tests {
              1970-01-01 00:00:00 UTC.\n\n- Cluster: prod\n\
              - Severity: critical\n- Start: 1970-01-01 00:01:00 UTC\n- End: 1970-01-01 00:03:05 UTC\n- Duration: 2m 5s\n\
              - Affected sessions: `0x0000000000000001`\n\n## Actions\n\n\
-             - 1970-01-01 00:01:20 UTC: Evicted by ann: it \\*hung\\*\n\
+             - 1970-01-01 00:01:20 UTC: Evicted by ann: it \\*hung\\* (/locks/pay/a)\n\
              - 1970-01-01 00:03:06 UTC: Force-released by ann: it \\*hung\\* (/locks/pay/a)\n"
         );
     }
