@@ -229,11 +229,18 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         "hidden locks are not in the total"
     );
 
+    let mut znode_counts = Vec::new();
     for (user, expected) in [(&vic, false), (&bob, true)] {
         let metrics = user.metrics().await;
         assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
         assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
+
+        let count = metrics
+            .lines()
+            .find(|line| line.starts_with("zooscope_znodes{"));
+        znode_counts.push(count.unwrap().to_owned());
     }
+    assert_ne!(znode_counts[0], znode_counts[1]);
 
     receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
     let url = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);

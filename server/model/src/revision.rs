@@ -17,11 +17,12 @@ use crate::holders::HolderRule;
 use crate::lock_candidates::confirmed_candidates;
 use crate::members::Declarations;
 use crate::observations::Change;
+use crate::recipes::DetectedLock;
 use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
 use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
-use crate::wait_graph::{KnownDeadlocks, WaitAnalysis};
+use crate::wait_graph::{KnownDeadlocks, WaitAnalysis, Waits};
 
 mod recorded;
 
@@ -33,6 +34,8 @@ pub struct Revision {
     /// The deadlocks of earlier revisions.
     known_deadlocks: Arc<KnownDeadlocks>,
     wait_analysis: OnceLock<Arc<WaitAnalysis>>,
+    /// Only in a restricted revision: the waits without hidden contenders.
+    visible_waits: OnceLock<Arc<Waits>>,
     findings: OnceLock<Findings>,
     /// The whole revision, if this one is [restricted](Self::restricted).
     full: Option<Arc<Self>>,
@@ -247,8 +250,8 @@ type Entries<T> = OrdMap<ZnodePath, Arc<T>>;
 impl Revision {
     /// The revision without hidden znodes, locks and queues, and without the data of masked znodes.
     ///
-    /// Locks are recognised in the full revision, because hidden and masked znodes decide who holds them. Findings, plans and the wait
-    /// analysis come from the full revision, too, so they can contain hidden names.
+    /// Locks are recognised in the full revision, because hidden and masked znodes decide who holds them. Findings, plans and
+    /// deadlocks come from the full revision, too, so they can contain hidden names.
     ///
     /// `earlier` is an earlier result for the same rules. With it, only the changes since then are visited.
     pub fn restricted(full: &Arc<Self>, rules: &impl TreeRules, earlier: Option<&Self>) -> Self {
@@ -281,11 +284,46 @@ impl Revision {
             .map(|(path, queue)| (path.clone(), queue.clone()))
             .collect();
 
+        // The visible waits stay valid as long as all waits do.
+        let unchanged = earlier.filter(|(before, _)| before.shares_wait_analysis(full));
+        let visible_waits = unchanged.map(|(_, visible)| visible.visible_waits.clone());
+
         Self {
             state,
+            visible_waits: visible_waits.unwrap_or_default(),
             full: Some(full.clone()),
             ..Self::default()
         }
+    }
+
+    fn shares_wait_analysis(&self, other: &Self) -> bool {
+        let analyses = self.wait_analysis.get().zip(other.wait_analysis.get());
+        analyses.is_some_and(|(own, other)| Arc::ptr_eq(own, other))
+    }
+
+    /// The waits without hidden locks and contenders.
+    pub(crate) fn waits(&self) -> &Waits {
+        let Some(full) = self
+            .full
+            .as_ref()
+            .filter(|full| full.tree.len() != self.tree.len())
+        else {
+            return self.wait_analysis().all_waits();
+        };
+
+        self.visible_waits
+            .get_or_init(|| Arc::new(Waits::of(full, |path| self.shows(path))))
+    }
+
+    /// The number of a lock's waiters without the hidden ones.
+    pub(crate) fn waiter_count(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
+        let all = lock.counts.waiter_count;
+        if self.full.is_none() || all == 0 {
+            return all;
+        }
+
+        let analysed = self.wait_analysis().all_waits().waiter_count(path);
+        all.saturating_sub(analysed.saturating_sub(self.waits().waiter_count(path)))
     }
 
     /// The revision in which locks are recognised and actions are planned: this one, unless it is restricted.
@@ -319,6 +357,16 @@ impl Revision {
         Some(member)
     }
 
+    /// Whether a znode of the full revision is in this one, too.
+    pub(crate) fn shows(&self, path: &ZnodePath) -> bool {
+        self.full.is_none() || self.tree.get(path).is_some()
+    }
+
+    /// Whether a session has ephemeral znodes, and all of them are hidden.
+    pub(crate) fn hides_session(&self, session: SessionId) -> bool {
+        self.catalog.ephemerals.count(session) > 0 && self.ephemerals(session).next().is_none()
+    }
+
     /// Whether the data of a znode of the full revision is in this one, too.
     pub(crate) fn shows_data(&self, path: &ZnodePath) -> bool {
         self.full.is_none() || self.tree.get(path).is_some_and(Znode::readable)
@@ -330,7 +378,7 @@ impl Revision {
         session: SessionId,
     ) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
         let owned = self.catalog.ephemerals.owned_by(session);
-        owned.filter(move |(_, path)| self.full.is_none() || self.tree.get(path).is_some())
+        owned.filter(move |(_, path)| self.shows(path))
     }
 
     pub(crate) fn ephemeral_count(&self, session: SessionId) -> u32 {
@@ -450,7 +498,7 @@ mod tests {
         assert!(!std::ptr::eq(third.wait_analysis(), analysis));
         assert_eq!(
             third
-                .wait_analysis()
+                .waits()
                 .blocked_by_lock(&ZnodePath::parse("/l").unwrap()),
             2
         );

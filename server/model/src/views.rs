@@ -137,7 +137,7 @@ pub fn waiting_sessions(
     revision: &Revision,
     lock: &ZnodePath,
 ) -> impl Iterator<Item = Option<SessionId>> {
-    revision.wait_analysis().sessions_waiting_for(lock)
+    revision.waits().sessions_waiting_for(lock)
 }
 
 /// All findings, the worst first.

@@ -8,6 +8,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
@@ -28,26 +29,107 @@ pub(crate) type KnownDeadlocks = BTreeMap<Vec<DeadlockLink>, Timestamp>;
 
 #[derive(Debug, Default)]
 pub(crate) struct WaitAnalysis {
+    waits: Arc<Waits>,
+    deadlocks: Vec<TrackedDeadlock>,
+}
+
+/// The contended locks, and how many contenders each lock and session blocks.
+#[derive(Debug, Default)]
+pub(crate) struct Waits {
     input: WaitInput,
     /// By the index of the lock.
     blocked_by_lock: Vec<u32>,
     /// By the index of the session.
     blocked_by_session: Vec<u32>,
-    deadlocks: Vec<TrackedDeadlock>,
 }
 
 impl WaitAnalysis {
     /// `known` has the deadlocks of the earlier revisions.
     pub(crate) fn of(state: &ClusterState, known: &KnownDeadlocks) -> Self {
-        let input = WaitInput::of(state);
+        let waits = Arc::new(Waits::of(state, |_| true));
+        let deadlocks = deadlock::find(state, &waits.input, known);
+        Self { waits, deadlocks }
+    }
+
+    pub(crate) fn all_waits(&self) -> &Arc<Waits> {
+        &self.waits
+    }
+
+    pub(crate) fn are_deadlocks_confirmed(&self) -> bool {
+        self.deadlocks
+            .iter()
+            .all(|tracked| tracked.deadlock.confirmed)
+    }
+
+    /// The deadlocks that a revision shows, without hidden waiters and masked identities.
+    pub(crate) fn deadlocks(&self, revision: &Revision) -> Vec<Deadlock> {
+        let describe = |tracked: &TrackedDeadlock| {
+            let mut deadlock = tracked.with_identities(&self.waits.input, revision);
+            if let Some(victim) = &mut deadlock.victim {
+                victim.blocked_total = revision.waits().direct_waiters(victim.session);
+            }
+            deadlock
+        };
+
+        self.visible_deadlocks(revision).map(describe).collect()
+    }
+
+    fn visible_deadlocks(&self, revision: &Revision) -> impl Iterator<Item = &TrackedDeadlock> {
+        self.deadlocks
+            .iter()
+            .filter(move |tracked| tracked.is_visible(revision))
+    }
+
+    pub(crate) fn deadlock_findings(&self) -> impl Iterator<Item = Finding> {
+        let deadlocks = self.deadlocks.iter();
+        deadlocks
+            .filter(|tracked| tracked.deadlock.confirmed)
+            .map(|tracked| tracked.finding(&self.waits.input))
+    }
+
+    pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
+        self.deadlocks
+            .iter()
+            .map(|tracked| (tracked.links.clone(), tracked.since))
+            .collect()
+    }
+
+    /// The graph that a revision shows.
+    pub(crate) fn graph(&self, revision: &Revision) -> WaitGraph {
+        let deadlocked = self
+            .visible_deadlocks(revision)
+            .flat_map(|tracked| &tracked.sessions)
+            .map(|index| self.waits.input.sessions[*index].id);
+
+        WaitGraph {
+            deadlocks: self.deadlocks(revision),
+            ..revision.waits().graph(revision, deadlocked)
+        }
+    }
+}
+
+impl Waits {
+    /// Leaves out the locks and contenders that are not visible.
+    pub(crate) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
+        let input = WaitInput::of(state, is_visible);
         let (blocked_by_lock, blocked_by_session) = blocked::count_blocked(&input);
-        let deadlocks = deadlock::find(state, &input, known);
         Self {
             input,
             blocked_by_lock,
             blocked_by_session,
-            deadlocks,
         }
+    }
+
+    pub(crate) fn waiter_count(&self, lock: &ZnodePath) -> u32 {
+        let index = self.input.lock_index(lock);
+        index.map_or(0, |index| {
+            saturating_u32(self.input.locks[index].waiters.len())
+        })
+    }
+
+    fn direct_waiters(&self, session: SessionId) -> u32 {
+        let index = self.input.session_index(session);
+        index.map_or(0, |index| saturating_u32(self.input.direct_waiters(index)))
     }
 
     /// The number of contenders that wait for a lock, directly or through other locks.
@@ -90,44 +172,14 @@ impl WaitAnalysis {
         )
     }
 
-    pub(crate) fn are_deadlocks_confirmed(&self) -> bool {
-        self.deadlocks
-            .iter()
-            .all(|tracked| tracked.deadlock.confirmed)
-    }
-
-    /// All deadlocks, with the identities that a revision shows.
-    pub(crate) fn deadlocks(&self, revision: &Revision) -> Vec<Deadlock> {
-        let deadlocks = self.deadlocks.iter();
-        deadlocks
-            .map(|tracked| tracked.with_identities(&self.input, revision))
-            .collect()
-    }
-
-    pub(crate) fn deadlock_findings(&self) -> impl Iterator<Item = Finding> {
-        let deadlocks = self.deadlocks.iter();
-        deadlocks
-            .filter(|tracked| tracked.deadlock.confirmed)
-            .map(|tracked| tracked.finding(&self.input))
-    }
-
-    pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
-        self.deadlocks
-            .iter()
-            .map(|tracked| (tracked.links.clone(), tracked.since))
-            .collect()
-    }
-
     /// The sessions that block the most, those in deadlocks first, and the edges between them.
-    pub(crate) fn graph(&self, revision: &Revision) -> WaitGraph {
+    fn graph(&self, revision: &Revision, deadlocked: impl Iterator<Item = SessionId>) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
 
         let input = &self.input;
-        let deadlocked = self
-            .deadlocks
-            .iter()
-            .flat_map(|tracked| tracked.sessions.iter().copied());
-        let deadlocked: BTreeSet<usize> = deadlocked.collect();
+        let deadlocked: BTreeSet<usize> = deadlocked
+            .filter_map(|id| input.session_index(id))
+            .collect();
         let waits = |index: usize| !input.sessions[index].waits.is_empty();
         let mut order: Vec<usize> = (0..input.sessions.len()).collect();
         order.sort_by_key(|index| {
@@ -186,11 +238,10 @@ impl WaitAnalysis {
             }
         }
 
-        let deadlocks = self.deadlocks(revision);
         WaitGraph {
             sessions: sessions.collect(),
             edges,
-            deadlocks,
+            deadlocks: Vec::new(),
             left_out,
         }
     }

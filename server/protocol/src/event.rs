@@ -52,7 +52,7 @@ fact!(
         /// The console was disconnected.
         Gap {
             duration_ms: u64,
-            /// The number of znodes that differ afterwards.
+            /// The number of znodes that differ afterwards. `null` for a restricted reader, because it includes hidden ones.
             changed_znodes: Option<u64>,
             rollback: Option<ZxidRollback>,
         },
@@ -102,6 +102,56 @@ impl Redact for Vec<Event> {
         self.retain(|event| event.is_visible_to(reader));
         for note in self.iter_mut().filter_map(|event| event.note.as_mut()) {
             note.redact(reader);
+
+            #[cfg(feature = "facts")]
+            if !reader.is_unrestricted()
+                && let Some(EventNote::Gap {
+                    duration_ms,
+                    rollback,
+                    ..
+                }) = note.fact()
+            {
+                let gap = EventNote::Gap {
+                    duration_ms: *duration_ms,
+                    changed_znodes: None,
+                    rollback: rollback.clone(),
+                };
+                **note = gap.into();
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::PathPattern;
+    use crate::redact::Masks;
+
+    #[test]
+    fn restricted_reader_gets_no_count_for_a_gap() {
+        let gap = |changed_znodes| {
+            let note = EventNote::Gap {
+                duration_ms: 1_000,
+                changed_znodes,
+                rollback: None,
+            };
+            vec![Event {
+                seq: 1,
+                at: Timestamp(0),
+                kind: EventKind::Gap,
+                path: None,
+                zxid: None,
+                previous_zxid: None,
+                note: Some(Box::new(note.into())),
+            }]
+        };
+
+        let mut events = gap(Some(4));
+        events.redact(&Masks::default());
+        assert_eq!(events, gap(Some(4)));
+
+        events.redact(&Masks(vec![PathPattern::parse("/a/**").unwrap()]));
+        assert_eq!(events, gap(None));
     }
 }

@@ -19,7 +19,7 @@ use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::remedy::{HolderRemedies, Remedy};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
-use zooscope_protocol::view::{Deadlock, FindingList, Overview, WaitGraph};
+use zooscope_protocol::view::{Deadlock, FindingList, Overview};
 use zooscope_protocol::{
     AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Finding, FindingCode, Item, Lock,
     Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
@@ -253,7 +253,7 @@ impl VisibleRevision {
                     .iter_mut()
                     .for_each(|item| self.redact_item(item));
             }
-            Content::Waits(graph) => self.redact_wait_graph(graph),
+            Content::Waits(graph) => graph.deadlocks.redact(&*self.visibility),
             // These are made from the restricted revision alone.
             Content::Status(_)
             | Content::Children(_)
@@ -523,24 +523,6 @@ impl VisibleRevision {
                 .into_iter()
                 .all(|path| self.visibility.can_see(path))
         });
-    }
-
-    fn redact_wait_graph(&self, graph: &mut WaitGraph) {
-        let Some(visibility) = self.restriction() else {
-            return;
-        };
-
-        graph.edges.retain(|edge| visibility.can_see(&edge.lock));
-        graph.deadlocks.redact(&*self.visibility);
-
-        for node in &mut graph.sessions {
-            node.holds.retain(|path| visibility.can_see(path));
-            node.waits.retain(|path| visibility.can_see(path));
-        }
-
-        graph
-            .sessions
-            .retain(|node| !node.holds.is_empty() || !node.waits.is_empty());
     }
 }
 

@@ -241,6 +241,7 @@ impl Collector for Gauges {
 fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
     let stats = cluster.stats();
     let revision = cluster.revision();
+    let statistics = revision.statistics();
     let now = clock::now();
 
     let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
@@ -253,7 +254,12 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
 
     let seconds = |millis: u64| millis as f64 / 1_000.0;
     let age = |since: Timestamp| seconds(since.millis_until(now));
-    add("znodes", "Znodes in the mirror", &[], stats.znodes as f64);
+    add(
+        "znodes",
+        "Znodes in the mirror",
+        &[],
+        statistics.znodes as f64,
+    );
     add(
         "live",
         "Whether the mirror follows every change",
@@ -285,7 +291,6 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         );
     }
 
-    let statistics = revision.statistics();
     for ((kind, state), count) in &statistics.locks {
         let kind = json_name(kind);
         let labels = [("kind", kind.as_str()), ("state", *state)];

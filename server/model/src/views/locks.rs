@@ -57,6 +57,7 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         .tenures
         .get(path)
         .filter(|_| !has_ended);
+    let waiter_count = revision.waiter_count(path, lock);
 
     Lock {
         path: path.clone(),
@@ -64,14 +65,11 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         confidence: lock.recipe.confidence,
         capacity: lock.capacity,
         held_by: if has_ended { 0 } else { lock.counts.held_by },
-        waiter_count: lock.counts.waiter_count,
-        blocked_total: revision
-            .wait_analysis()
-            .blocked_by_lock(path)
-            .max(lock.counts.waiter_count),
+        waiter_count,
+        blocked_total: revision.waits().blocked_by_lock(path).max(waiter_count),
         held_since: tenure.map(|tenure| tenure.since),
         held_seen: tenure.is_some_and(|tenure| tenure.seen),
-        waiting_since: lock.counts.waiting_since,
+        waiting_since: lock.counts.waiting_since.filter(|_| waiter_count > 0),
         ..Lock::default()
     }
 }

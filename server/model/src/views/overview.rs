@@ -18,17 +18,17 @@ pub fn overview(revision: &Revision) -> Overview {
     const MAX_ROWS: usize = 10;
 
     let catalog = &revision.catalog;
-    let waits = revision.wait_analysis();
+    let waits = revision.waits();
     let findings = revision.findings();
     let mut contended: Vec<_> = catalog
         .locks
         .iter()
-        .filter(|(_, lock)| lock.counts.waiter_count > 0)
+        .filter(|(path, lock)| revision.waiter_count(path, lock) > 0)
         .collect();
     contended.sort_by_key(|(path, lock)| {
         (
             Reverse(waits.blocked_by_lock(path)),
-            Reverse(lock.counts.waiter_count),
+            Reverse(revision.waiter_count(path, lock)),
             *path,
         )
     });
@@ -48,8 +48,10 @@ pub fn overview(revision: &Revision) -> Overview {
             _ => None,
         });
 
-    let held = catalog.locks.iter().filter(|(_, lock)| {
-        lock.counts.waiter_count == 0 && lock.counts.held_by > 0 && lock.kind != LockKind::Group
+    let held = catalog.locks.iter().filter(|(path, lock)| {
+        revision.waiter_count(path, lock) == 0
+            && lock.counts.held_by > 0
+            && lock.kind != LockKind::Group
     });
 
     // Locks with problems, then those that block the most, then others that are held.
@@ -81,7 +83,9 @@ pub fn overview(revision: &Revision) -> Overview {
         .collect();
     top_queues.sort_by_cached_key(|queue| (Reverse(worst(&queue.findings)), queue.path.clone()));
 
-    let blocked = catalog.locks.values().map(|lock| lock.counts.waiter_count);
+    let blocked = contended
+        .iter()
+        .map(|(path, lock)| revision.waiter_count(path, lock));
     Overview {
         locks: saturating_u32(revision.locks().count()),
         contended: saturating_u32(contended.len()),

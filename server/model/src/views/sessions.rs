@@ -16,6 +16,7 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
         .catalog
         .ephemerals
         .sessions()
+        .filter(|id| !revision.hides_session(*id))
         .map(|id| summary(revision, id));
 
     // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
@@ -51,8 +52,9 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     const MAX_LISTED: usize = 200;
 
     let sources = revision.session_report.sources.clone();
-    let ephemerals = &revision.catalog.ephemerals;
-    if ephemerals.count(id) == 0 && !revision.session_report.clients.contains_key(&id) {
+    let is_known = revision.catalog.ephemerals.count(id) > 0
+        || revision.session_report.clients.contains_key(&id);
+    if !is_known || revision.hides_session(id) {
         return SessionDetail {
             sources,
             ..SessionDetail::default()
@@ -82,8 +84,8 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
 
 /// Fills in only the sort fields.
 fn summary(revision: &Revision, id: SessionId) -> Session {
-    let waits = revision.wait_analysis();
-    let awaited = waits.locks_awaited_by(id).into_iter();
+    let waits = revision.waits();
+
     Session {
         session: id,
         client_info: revision
@@ -94,9 +96,7 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
             .unwrap_or_default(),
         identity: None,
         holds: Vec::new(),
-        waits: awaited
-            .filter(|path| revision.lock(path).is_some())
-            .collect(),
+        waits: waits.locks_awaited_by(id),
         ephemerals: revision.ephemeral_count(id),
         blocked_total: waits.blocked_by_session(id),
         since: revision
@@ -151,10 +151,10 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         }
 
         memberships.push(LockMembership {
+            waiter_count: revision.waiter_count(&lock_path, lock),
             lock: lock_path,
             kind: lock.kind,
             member,
-            waiter_count: lock.counts.waiter_count,
         });
     }
 

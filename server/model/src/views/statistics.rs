@@ -19,12 +19,13 @@ pub struct Statistics {
     pub waiting_since: Option<Timestamp>,
     pub queues: u32,
     pub items: u64,
+    pub znodes: u64,
 }
 
 pub fn statistics(revision: &Revision) -> Statistics {
     let mut locks = BTreeMap::new();
-    for (_, lock) in revision.locks() {
-        let state = match (lock.counts.waiter_count, lock.counts.held_by) {
+    for (path, lock) in revision.locks() {
+        let state = match (revision.waiter_count(path, lock), lock.counts.held_by) {
             (1.., _) => "contended",
             (0, 1..) => "held",
             (0, 0) => "free",
@@ -32,14 +33,20 @@ pub fn statistics(revision: &Revision) -> Statistics {
         *locks.entry((lock.kind, state)).or_default() += 1;
     }
 
-    let contended = || contended_locks(revision).map(|(_, lock)| lock.counts);
+    let contended = || {
+        let counts = contended_locks(revision)
+            .map(|(path, lock)| (revision.waiter_count(path, lock), lock.counts.waiting_since));
+        counts.filter(|(waiter_count, _)| *waiter_count > 0)
+    };
+
     Statistics {
         locks,
         waiters: contended()
-            .map(|counts| counts.waiter_count)
+            .map(|(waiter_count, _)| waiter_count)
             .fold(0, u32::saturating_add),
-        waiting_since: contended().filter_map(|counts| counts.waiting_since).min(),
+        waiting_since: contended().filter_map(|(_, since)| since).min(),
         queues: saturating_u32(revision.queues().count()),
         items: item_count(revision),
+        znodes: revision.tree.len(),
     }
 }

@@ -31,6 +31,12 @@ pub(super) struct TrackedDeadlock {
 }
 
 impl TrackedDeadlock {
+    /// Whether none of its locks is hidden.
+    pub(super) fn is_visible(&self, revision: &Revision) -> bool {
+        let mut members = self.deadlock.members.iter();
+        members.all(|member| revision.shows(&member.holds))
+    }
+
     /// The deadlock with the identities that a revision shows.
     pub(super) fn with_identities(&self, input: &WaitInput, revision: &Revision) -> Deadlock {
         let mut deadlock = self.deadlock.clone();
@@ -378,19 +384,11 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
 
-    let count_waiters = |session: usize| {
-        let locks: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
-        locks
-            .iter()
-            .map(|lock| input.locks[*lock].waiters.len())
-            .sum::<usize>()
-    };
-
     let mut candidates: Vec<_> = with_held_locks(cycle)
         .take(MAX_CANDIDATES)
         .map(|(step, held)| {
             (
-                count_waiters(step.session),
+                input.direct_waiters(step.session),
                 input.sessions[step.session].id,
                 step.session,
                 held,

@@ -1,6 +1,6 @@
 //! The contended locks with their holders and waiters, by index.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::fact::Client;
 use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
@@ -78,7 +78,8 @@ impl LockSession {
 pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
 
 impl WaitInput {
-    pub(super) fn of(state: &ClusterState) -> Self {
+    /// Leaves out the locks and contenders that are not visible.
+    pub(super) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
         /// Limits the time for a directory with a million contenders.
         const MAX_CONTENDERS: usize = 50_000;
 
@@ -87,21 +88,28 @@ impl WaitInput {
             .catalog
             .locks
             .iter()
-            .filter(|(_, lock)| lock.counts.waiter_count > 0)
+            .filter(|(path, lock)| lock.counts.waiter_count > 0 && is_visible(path))
         {
             let Some(directory) = state.directory(path) else {
                 continue;
             };
 
+            let mut members = lock.rule.waiters(&directory, MAX_CONTENDERS);
+            members.retain(|member| is_visible(&member.path));
+            if members.is_empty() {
+                continue;
+            }
+
             let lock_index = input.locks.len();
             let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
             let holders: Vec<Contender> = holders
+                .filter(|member| is_visible(&member.path))
                 .map(|member| input.contender(member, None))
                 .collect();
             let mut waiters: Vec<Contender> = Vec::new();
             let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
 
-            for member in lock.rule.waiters(&directory, MAX_CONTENDERS) {
+            for member in members {
                 // Most waiters wait for their predecessor.
                 let last = waiters.last().map(|last| &last.path);
                 let waits_for = match &member.waits_for {
@@ -155,6 +163,15 @@ impl WaitInput {
 
     pub(super) fn lock_index(&self, path: &ZnodePath) -> Option<usize> {
         self.locks.binary_search_by(|lock| lock.path.cmp(path)).ok()
+    }
+
+    /// The number of contenders that wait for the locks of a session.
+    pub(super) fn direct_waiters(&self, session: usize) -> usize {
+        let locks: BTreeSet<&usize> = self.sessions[session].holds.iter().collect();
+        locks
+            .into_iter()
+            .map(|lock| self.locks[*lock].waiters.len())
+            .sum()
     }
 
     pub(super) fn session_index(&self, session: SessionId) -> Option<usize> {

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{Revision, Tree, TreeRules, view_content, views};
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterStatus, SessionId, Timestamp, ZnodePath};
 
 use crate::properties::{apply, assert_totals, change, path, views};
 use crate::support::{at, info, lock_at};
@@ -136,6 +136,64 @@ fn session_age_ignores_hidden_znodes() {
     };
     let restricted = Revision::restricted(&Arc::new(zk.revision()), &rules, None);
     assert_eq!(views::sessions(&restricted, "", 1).rows[0].since, zk.now());
+}
+
+fn hiding(hidden: &str, full: &Arc<Revision>) -> Revision {
+    let rules = NameRules {
+        hidden,
+        ..NameRules::default()
+    };
+    Revision::restricted(full, &rules, None)
+}
+
+#[test]
+fn sessions_with_only_hidden_znodes_are_not_listed() {
+    let mut zk = TestTree::default();
+    zk.ephemeral("/open", 1);
+    zk.ephemeral("/secret", 2);
+    let restricted = hiding("secret", &Arc::new(zk.revision()));
+
+    let list = views::sessions(&restricted, "", 9);
+    assert_eq!((list.total, list.rows[0].session), (1, SessionId(1)));
+    assert_eq!(views::session(&restricted, SessionId(2)).session, None);
+}
+
+#[test]
+fn blocked_totals_leave_out_hidden_locks() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/open", &[1, 2]);
+    zk.kazoo("/secret", &[2, 3, 4, 5]);
+    let full = Arc::new(zk.revision());
+
+    let totals = |revision: &Revision| {
+        let graph = views::waits(revision);
+        [
+            lock_at(revision, "/open").blocked_total,
+            views::sessions(revision, "", 9).rows[0].blocked_total,
+            graph.sessions[0].blocked_total,
+            graph.edges.len() as u32,
+        ]
+    };
+    assert_eq!(totals(&full), [4; 4]);
+    assert_eq!(totals(&hiding("secret", &full)), [1; 4]);
+}
+
+#[test]
+fn counts_leave_out_hidden_waiters() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    let full = Arc::new(zk.revision());
+    let restricted = hiding(&lock_at(&full, "/l").waiters[0].name, &full);
+
+    let lock = lock_at(&restricted, "/l");
+    assert_eq!((lock.waiter_count, lock.blocked_total), (1, 1));
+    assert_eq!(views::overview(&restricted).waiter_count, 1);
+
+    let statistics = views::statistics(&restricted);
+    assert_eq!(
+        (statistics.waiters, statistics.znodes),
+        (1, full.tree.len() - 1)
+    );
 }
 
 #[test]
