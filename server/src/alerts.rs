@@ -399,10 +399,7 @@ mod tests {
         let alert = Alert::new(&change(&incident(Severity::Critical, false), None));
         let body = alert.message("https://zk.example").body(Format::Slack);
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
-        assert!(
-            text.contains("waiting long, /locks/a&amp;b (prod)"),
-            "{text}"
-        );
+        assert!(text.contains("long wait, /locks/a&amp;b (prod)"), "{text}");
         assert!(!text.contains("<!channel>"), "{text}");
         let url = "<https://zk.example/c/prod/lock?path=%2Flocks%2Fa%26b&at=1970-01-01T00%3A00%3A05.000Z|";
         assert!(text.contains(url), "{text}");

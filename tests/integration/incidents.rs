@@ -147,7 +147,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert_eq!(report.media_type, "text/markdown");
 
     assert!(
-        report.text.contains("waiting long, /locks/pay") && report.text.contains(&notes[0]),
+        report.text.contains("long wait, /locks/pay") && report.text.contains(&notes[0]),
         "{}",
         report.text
     );

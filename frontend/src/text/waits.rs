@@ -117,69 +117,8 @@ pub fn node_label(name: &str, holds: usize, waits: usize) -> String {
 }
 
 pub fn finding_count(code: FindingCode, count: u32) -> String {
-    let count = u64::from(count);
-    let (one, several) = match code {
-        FindingCode::Deadlock => ("deadlock", "deadlocks"),
-        FindingCode::ForeignChild => (
-            "directory with unexpected children",
-            "directories with unexpected children",
-        ),
-        FindingCode::GrowingName => ("name that keeps growing", "names that keep growing"),
-        FindingCode::HeldLong => ("lock held too long", "locks held too long"),
-        FindingCode::Herd => ("thundering herd", "thundering herds"),
-        FindingCode::HolderDisconnected => ("disconnected holder", "disconnected holders"),
-        FindingCode::HolderWaits => ("misdetected lock", "misdetected locks"),
-        FindingCode::LeakedContender => ("leaked contender", "leaked contenders"),
-        FindingCode::LeftOverDirectories => (
-            "location with leftover directories",
-            "locations with leftover directories",
-        ),
-        FindingCode::ListSize => (
-            "directory near the listing limit",
-            "directories near the listing limit",
-        ),
-        FindingCode::NeverWakes => (
-            "waiter that will never wake",
-            "waiters that will never wake",
-        ),
-        FindingCode::NoConsumer => ("queue without consumers", "queues without consumers"),
-        FindingCode::PersistentContender => ("persistent contender", "persistent contenders"),
-        FindingCode::PhantomWaiter => ("phantom waiter", "phantom waiters"),
-        FindingCode::PoisonLoop => ("item that keeps coming back", "items that keep coming back"),
-        FindingCode::PossiblyAbandoned => ("possibly abandoned lease", "possibly abandoned leases"),
-        FindingCode::PredecessorGone => (
-            "waiter whose predecessor is gone",
-            "waiters whose predecessor is gone",
-        ),
-        FindingCode::SelfWait => (
-            "session that waits for itself",
-            "sessions that wait for themselves",
-        ),
-        FindingCode::SequenceEnd => (
-            "sequence number near its limit",
-            "sequence numbers near their limit",
-        ),
-        FindingCode::StuckHead => ("queue with a stuck head", "queues with a stuck head"),
-        FindingCode::TakenIdle => (
-            "item taken by an idle session",
-            "items taken by idle sessions",
-        ),
-        FindingCode::TakenLong => ("item taken for too long", "items taken for too long"),
-        FindingCode::TakenOrphan => (
-            "item taken by a dead session",
-            "items taken by dead sessions",
-        ),
-        FindingCode::WaitingLong => ("long wait", "long waits"),
-        FindingCode::ZxidWentBack => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
-        FindingCode::WatchesLater => (
-            "waiter that watches the wrong node",
-            "waiters that watch the wrong node",
-        ),
-        FindingCode::WedgedSemaphore => ("wedged semaphore", "wedged semaphores"),
-        FindingCode::LeaseEnded => ("ended lease", "ended leases"),
-        FindingCode::LeaseRuns => ("running lease", "running leases"),
-    };
-    many(count, one, several)
+    let (one, several) = code.names();
+    many(u64::from(count), one, several)
 }
 
 /// The short label of a finding.
@@ -194,26 +133,26 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::NeverWakes => "has no watch and will never wake",
         FindingCode::PersistentContender => "persistent: remains when its client dies",
         FindingCode::PhantomWaiter => "phantom",
-        FindingCode::PoisonLoop => "item keeps returning",
+        FindingCode::PoisonLoop => "poison item",
         FindingCode::PossiblyAbandoned => "possibly abandoned",
         FindingCode::PredecessorGone => "its predecessor was deleted",
         FindingCode::SelfWait => "waits for its own session",
-        FindingCode::TakenIdle => "idle consumer",
-        FindingCode::TakenOrphan => "consumer has died",
+        FindingCode::TakenIdle => "consumer disconnected",
+        FindingCode::TakenOrphan => "claim without an item",
         FindingCode::WaitingLong => "waiting too long",
         FindingCode::WatchesLater => "watches the wrong znode",
-        FindingCode::ForeignChild => "foreign child",
-        FindingCode::GrowingName => "growing name",
+        FindingCode::ForeignChild => "unexpected child",
+        FindingCode::GrowingName => "name keeps growing",
         FindingCode::LeaseEnded => "lease ended",
-        FindingCode::LeaseRuns => "lease runs",
-        FindingCode::LeftOverDirectories => "left over directories",
-        FindingCode::ListSize => "list size",
+        FindingCode::LeaseRuns => "lease is valid",
+        FindingCode::LeftOverDirectories => "leftover directories",
+        FindingCode::ListSize => "too many children",
         FindingCode::NoConsumer => "no consumer",
-        FindingCode::SequenceEnd => "sequence end",
-        FindingCode::StuckHead => "stuck head",
-        FindingCode::TakenLong => "taken long",
+        FindingCode::SequenceEnd => "sequence numbers run out",
+        FindingCode::StuckHead => "first item does not leave",
+        FindingCode::TakenLong => "stuck item",
         FindingCode::WedgedSemaphore => "wedged semaphore",
-        FindingCode::ZxidWentBack => "zxid went back",
+        FindingCode::ZxidWentBack => "ZooKeeper rolled back",
     }
 }
 

@@ -89,7 +89,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
 
     let fact = FindingFact::ListSize {
         percent: saturating_u32(tenths.min(10) * 10),
-        full_within: None,
+        full_in: None,
     };
     let scope = FindingScope::Directory(path.clone());
     Some(Finding::new(fact, severity, scope, vec![path.clone()]))

@@ -120,12 +120,8 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
     }
 
     if let Some(&FindingFact::ListSize { percent, .. }) = finding.statement.fact() {
-        let full_within = queues::time_until_full(state, path);
-        finding.statement = FindingFact::ListSize {
-            percent,
-            full_within,
-        }
-        .into();
+        let full_in = queues::time_until_full(state, path);
+        finding.statement = FindingFact::ListSize { percent, full_in }.into();
     }
     finding
 }

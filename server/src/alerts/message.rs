@@ -84,7 +84,7 @@ impl Alert {
             None => "A rule now hides the details of this incident.".to_owned(),
         };
 
-        let name = self.code.to_string().replace('_', " ");
+        let (name, _) = self.code.names();
         let title = match &about {
             Some(about) => format!("{name}, {about}"),
             None => format!("{name}, incident {}", self.incident),

@@ -297,7 +297,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     } = incident;
     let duration = Duration::from_secs(since.millis_until(until.unwrap_or(now)) / 1_000);
     let end = until.map_or_else(|| "still open".to_owned(), |until| format!("{until:#}"));
-    let name = finding.code().to_string().replace('_', " ");
+    let (name, _) = finding.code().names();
     let title = escape_markdown(&format!("{name}, {}", finding.about));
     let mut text = format!(
         "# Incident {id}: {title}\n\n{}\n\n- Cluster: {cluster}\n- Severity: {}\n- Start: {since:#}\n- End: {end}\n- Duration: {}\n",
@@ -410,7 +410,7 @@ mod tests {
 
         assert_eq!(
             markdown("prod", &incident, Timestamp(0)),
-            "# Incident 7: waiting long, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting for this lock since \
+            "# Incident 7: long wait, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting for this lock since \
              1970-01-01 00:00:00 UTC.\n\n- Cluster: prod\n\
              - Severity: critical\n- Start: 1970-01-01 00:01:00 UTC\n- End: 1970-01-01 00:03:05 UTC\n- Duration: 2m 5s\n\
              - Affected sessions: `0x0000000000000001`\n\n## Actions\n\n\

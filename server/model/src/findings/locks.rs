@@ -50,12 +50,23 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let fact = FindingFact::HeldLong {
             holder: Client::of(&holder),
             since: tenure.since,
-            is_exact: tenure.seen,
+            max_minutes: (!tenure.seen)
+                .then(|| round_up_to_minutes(state.seconds_since(tenure.since))),
+            waiter_count: lock.counts.waiter_count,
             may_be_election,
         };
         let severity = severity.min(max_severity(may_be_election));
         found.push(lock_finding(path, fact, severity, vec![holder.path]));
     }
+}
+
+/// Whole hours above two hours, so that the fact rarely changes.
+fn round_up_to_minutes(seconds: u64) -> u32 {
+    let minutes = match seconds / 60 + 1 {
+        minutes @ ..=120 => minutes,
+        minutes => minutes.next_multiple_of(60),
+    };
+    u32::try_from(minutes).unwrap_or(u32::MAX)
 }
 
 pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {

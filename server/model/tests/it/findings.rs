@@ -108,7 +108,10 @@ fn long_held_lock_is_reported_by_thresholds() {
         "the sentence does not change every second"
     );
     // The console did not see it acquire.
-    assert_contains(&sentences[0], "in its queue since");
+    assert_contains(
+        &sentences[0],
+        "has held this lock for up to 2m. 1 client waits.",
+    );
 }
 
 #[test]
@@ -236,7 +239,7 @@ fn long_leadership_is_not_critical() {
         after(700)
             .statement
             .to_string()
-            .ends_with("Other clients are waiting.")
+            .ends_with("1 client waits.")
     );
 }
 

@@ -208,7 +208,7 @@ fn readers_waiting_to_write_are_deadlocked() {
         .remove(0);
     assert_contains(
         &finding.statement.to_string(),
-        "does not resolve this; end the process of one of the sessions",
+        "End the process of one of the sessions.",
     );
 
     let mut released = zk.clone();

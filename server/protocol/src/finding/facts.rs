@@ -31,8 +31,10 @@ fact!(
             holder: Client,
             /// When the holder acquired the lock, or when it queued.
             since: Timestamp,
-            /// Whether the console saw the acquisition. ZooKeeper stores only when a contender queued.
-            is_exact: bool,
+            /// `null` if the console saw the acquisition. Otherwise the time since the holder queued, which is all that ZooKeeper stores.
+            /// Rounded up to minutes, and to hours above two hours.
+            max_minutes: Option<u32>,
+            waiter_count: u32,
             may_be_election: bool,
         },
         /// Many sessions watch one znode of a lock.
@@ -67,7 +69,7 @@ fact!(
             /// The size in percent of the limit: 70, 80, 90, or 100 for everything above the limit.
             percent: u32,
             /// How soon a growing queue reaches the limit.
-            full_within: Option<Period>,
+            full_in: Option<Period>,
         },
         /// A waiter has no watch.
         NeverWakes { waiter: Client, znode: FactPath },

@@ -3,8 +3,8 @@
 use super::Wording;
 use crate::fact::{Client, Excerpt, FactPath, Verbatim};
 use crate::finding::{
-    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingFact, ForeignChildEffect,
-    ItemClaim, OwnedZnode, Period, RetryEvidence,
+    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingCode, FindingFact,
+    ForeignChildEffect, ItemClaim, OwnedZnode, Period, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
 use crate::{SessionId, Timestamp, Zxid};
@@ -28,9 +28,13 @@ impl Wording for FindingFact {
             Self::HeldLong {
                 holder,
                 since,
-                is_exact,
+                max_minutes,
+                waiter_count,
                 may_be_election,
-            } => held_long(holder, *since, *is_exact) + election_remark(*may_be_election),
+            } => {
+                held_long(holder, *since, *max_minutes, *waiter_count)
+                    + election_remark(*may_be_election)
+            }
             Self::Herd {
                 znode,
                 session_count,
@@ -50,10 +54,7 @@ impl Wording for FindingFact {
                 example,
                 created,
             } => left_over_directories(*count, example, *created),
-            Self::ListSize {
-                percent,
-                full_within,
-            } => list_size(*percent, *full_within),
+            Self::ListSize { percent, full_in } => list_size(*percent, *full_in),
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer {
                 since,
@@ -90,7 +91,8 @@ impl Wording for FindingFact {
                 since,
                 protection,
             } => stuck_head(item, *since, protection.as_ref()),
-            Self::TakenIdle { claim } | Self::TakenLong { claim } => taken_item(claim),
+            Self::TakenIdle { claim } => taken_item(claim, "is not finished"),
+            Self::TakenLong { claim } => taken_item(claim, "is stuck"),
             Self::TakenOrphan { count, example } => taken_orphan(*count, example),
             Self::WaitingLong {
                 waiter,
@@ -109,6 +111,70 @@ impl Wording for FindingFact {
     }
 }
 
+impl FindingCode {
+    /// The name of the problem in the singular and the plural, for titles and counts.
+    pub fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Deadlock => ("deadlock", "deadlocks"),
+            Self::ForeignChild => (
+                "directory with unexpected children",
+                "directories with unexpected children",
+            ),
+            Self::GrowingName => ("name that keeps growing", "names that keep growing"),
+            Self::HeldLong => ("lock held too long", "locks held too long"),
+            Self::Herd => ("thundering herd", "thundering herds"),
+            Self::HolderDisconnected => ("disconnected holder", "disconnected holders"),
+            Self::HolderWaits => ("misdetected lock", "misdetected locks"),
+            Self::LeakedContender => ("leaked contender", "leaked contenders"),
+            Self::LeaseEnded => ("ended lease", "ended leases"),
+            Self::LeaseRuns => ("valid lease", "valid leases"),
+            Self::LeftOverDirectories => (
+                "location with leftover directories",
+                "locations with leftover directories",
+            ),
+            Self::ListSize => (
+                "directory near the listing limit",
+                "directories near the listing limit",
+            ),
+            Self::NeverWakes => (
+                "waiter that will never wake",
+                "waiters that will never wake",
+            ),
+            Self::NoConsumer => ("queue without consumers", "queues without consumers"),
+            Self::PersistentContender => ("persistent contender", "persistent contenders"),
+            Self::PhantomWaiter => ("phantom waiter", "phantom waiters"),
+            Self::PoisonLoop => ("poison item", "poison items"),
+            Self::PossiblyAbandoned => ("possibly abandoned lease", "possibly abandoned leases"),
+            Self::PredecessorGone => (
+                "waiter whose predecessor is gone",
+                "waiters whose predecessor is gone",
+            ),
+            Self::SelfWait => (
+                "session that waits for itself",
+                "sessions that wait for themselves",
+            ),
+            Self::SequenceEnd => (
+                "sequence number near its limit",
+                "sequence numbers near their limit",
+            ),
+            Self::StuckHead => ("queue with a stuck head", "queues with a stuck head"),
+            Self::TakenIdle => (
+                "item of a disconnected consumer",
+                "items of disconnected consumers",
+            ),
+            Self::TakenLong => ("stuck item", "stuck items"),
+            Self::TakenOrphan => ("claim without an item", "claims without an item"),
+            Self::WaitingLong => ("long wait", "long waits"),
+            Self::WatchesLater => (
+                "waiter that watches the wrong znode",
+                "waiters that watch the wrong znode",
+            ),
+            Self::WedgedSemaphore => ("wedged semaphore", "wedged semaphores"),
+            Self::ZxidWentBack => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
+        }
+    }
+}
+
 impl Wording for DeadlockAdvice {
     fn sentence(&self) -> String {
         match self {
@@ -122,13 +188,13 @@ impl Wording for DeadlockAdvice {
                 });
 
                 format!(
-                    "Release {}, held by {}.{next} Releasing this one affects the fewest waiters.",
+                    "Release {}, held by {}.{next} This release affects the fewest waiters.",
                     lock.text(),
                     holder.text_in_sentence()
                 )
             }
             Self::EndProcess => {
-                "Releasing a single lock does not resolve this; end the process of one of the sessions."
+                "The console cannot resolve this with one release. End the process of one of the sessions."
                     .to_owned()
             }
         }
@@ -178,8 +244,9 @@ fn deadlock(
     };
 
     let mut waits: Vec<String> = cycle.iter().map(describe).collect();
-    if waits.len() < session_count as usize {
-        waits.push(format!("and so on; {session_count} sessions in total"));
+    let unnamed = (session_count as usize).saturating_sub(waits.len());
+    if unnamed > 0 {
+        waits.push(format!("and {unnamed} more"));
     }
 
     format!(
@@ -189,15 +256,24 @@ fn deadlock(
     )
 }
 
-fn held_long(holder: &Client, since: Timestamp, is_exact: bool) -> String {
-    let holder = holder.text();
-    if is_exact {
-        format!("{holder} has held this lock since {since:#}. Other clients are waiting.")
-    } else {
-        format!(
-            "{holder} holds this lock and has been in its queue since {since:#}. Other clients are waiting."
-        )
-    }
+fn held_long(
+    holder: &Client,
+    since: Timestamp,
+    max_minutes: Option<u32>,
+    waiter_count: u32,
+) -> String {
+    let period = match max_minutes {
+        None => format!("since {since:#}"),
+        Some(minutes @ ..120) => format!("for up to {minutes}m"),
+        Some(minutes @ ..2_880) => format!("for up to {}h", minutes.div_ceil(60)),
+        Some(minutes) => format!("for up to {}d", minutes.div_ceil(1_440)),
+    };
+    let waiters = match waiter_count {
+        1 => "1 client waits".to_owned(),
+        count => format!("{count} clients wait"),
+    };
+
+    format!("{} has held this lock {period}. {waiters}.", holder.text())
 }
 
 fn waiting_long(waiter: &Client, since: Timestamp) -> String {
@@ -255,14 +331,12 @@ fn self_wait(session: SessionId, waiter: &FactPath, predecessor: Option<&OwnedZn
              session continues. End one of the two processes.",
             znode.name()
         ),
-        None => {
-            "These are two threads of one process, or one thread that waits for itself forever."
-                .to_owned()
-        }
+        None => "Either two threads share this session, or one thread waits for itself forever."
+            .to_owned(),
     };
 
     format!(
-        "Session {session} holds this lock and also waits for it with {}. {consequence}",
+        "Session {session} holds this lock and also waits for it with the znode {}. {consequence}",
         waiter.name()
     )
 }
@@ -286,14 +360,14 @@ fn possibly_abandoned(lease: &FactPath, holder_name: Option<&Excerpt>, since: Ti
 
 fn lease_ended(end: &Excerpt) -> String {
     format!(
-        "The lease ended at {} by its holder's clock: the next client that asks gets it.",
+        "The lease ended at {}, according to its holder's clock. The next client that requests it gets it.",
         end.text()
     )
 }
 
 fn lease_runs(end: &Excerpt) -> String {
     format!(
-        "The lease lasts until {} by its holder's clock, even if the holder's session ends before.",
+        "The lease is valid until {}, according to its holder's clock. It does not end with the holder's session.",
         end.text()
     )
 }
@@ -311,7 +385,7 @@ fn wedged_semaphore(lease: &FactPath, since: Timestamp) -> String {
 
 fn never_wakes(waiter: &Client, znode: &FactPath) -> String {
     format!(
-        "{} waits as {} but does not watch its predecessor, according to two reports of its server. It never wakes up, and blocks the \
+        "{} waits with the znode {} but does not watch its predecessor, according to two reports of its server. It never wakes up, and blocks the \
          lock once it is first. Restart its client.",
         waiter.text(),
         znode.name()
@@ -320,7 +394,7 @@ fn never_wakes(waiter: &Client, znode: &FactPath) -> String {
 
 fn predecessor_gone(waiter: &Client, znode: &FactPath, watched: &FactPath) -> String {
     format!(
-        "{} waits as {} and watches {}, which no longer exists, so it never wakes up. Restart its client.",
+        "{} waits with the znode {} and watches {}, which no longer exists, so it never wakes up. Restart its client.",
         waiter.text(),
         znode.name(),
         watched.name()
@@ -336,7 +410,7 @@ fn watches_later(waiter: &Client, znode: &FactPath, watched: &FactPath, has_cure
     };
 
     format!(
-        "{} waits as {} and watches {watched}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). \
+        "{} waits with the znode {} and watches {watched}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). \
          {advice}, and update kazoo.",
         waiter.text(),
         znode.name()
@@ -382,7 +456,7 @@ fn no_consumer(
     );
 
     format!(
-        "No item has left this queue since {since}, and there is no sign of a consumer. The first item is {}, created at {created}. {advice}",
+        "No item has left this queue since {since:#}, and there is no sign of a consumer. The first item is {}, created at {created:#}. {advice}",
         first_item.name()
     )
 }
@@ -400,7 +474,7 @@ fn stuck_head(item: &FactPath, since: Timestamp, protection: Option<&Verbatim>) 
     )
 }
 
-fn taken_item(claim: &ItemClaim) -> String {
+fn taken_item(claim: &ItemClaim, state: &str) -> String {
     let consumer = match (claim.session, &claim.address) {
         (Some(session), Some(address)) => format!("{} (session {session})", address.text()),
         (Some(session), None) => format!("session {session}"),
@@ -415,51 +489,48 @@ fn taken_item(claim: &ItemClaim) -> String {
             "The session sends nothing but pings: the consumer is still working, or has forgotten the item."
         }
         ConsumerActivity::Unknown => {
-            "Check this consumer: the item is free again when it returns it or its session ends."
+            "Check the consumer. The item is free again when it is given back or the session ends."
         }
     };
 
     format!(
-        "{} has been taken since {:#} by {consumer}. {explanation}",
+        "{} {state}: {consumer} took it at {:#}. {explanation}",
         claim.item.name(),
         claim.since
     )
 }
 
 fn taken_orphan(count: u32, example: &FactPath) -> String {
-    let items = if count == 1 {
-        "item is marked as taken but no longer exists"
-    } else {
-        "items are marked as taken but no longer exist"
+    let example = example.name();
+    let problem = match count {
+        1 => format!("{example} is marked as taken but no longer exists"),
+        _ => {
+            format!("{count} items are marked as taken but no longer exist, for example {example}")
+        }
     };
 
     format!(
-        "{count} {items}, for example {}. Either the item was deleted while its consumer processed it, or the consumer did not delete \
-         its claim. The claim is deleted when the session of the consumer ends.",
-        example.name()
+        "{problem}. Either the item was deleted while its consumer processed it, or the consumer did not delete its claim. The claim is \
+         deleted when the session of the consumer ends."
     )
 }
 
 fn poison_loop(item: &FactPath, retries: u32, since: Timestamp, evidence: RetryEvidence) -> String {
-    const ADVICE: &str =
-        "Look at its data, and move it to the dead letters if it cannot be processed.";
-
-    let item = item.name();
-    let cause = match evidence {
-        RetryEvidence::Claims => {
-            return format!(
-                "{item} keeps coming back: consumers have taken and returned it at least {retries} times since {since:#}. {ADVICE}"
-            );
+    let (verdict, cause) = match evidence {
+        RetryEvidence::Claims => ("is", ""),
+        RetryEvidence::SameDataAtOnce => {
+            ("is likely", " The same data returns each time it leaves.")
         }
-        RetryEvidence::SameDataAtOnce => "Its consumer probably fails and puts it back.",
-        RetryEvidence::SameDataLater => {
-            "Its consumer fails and puts it back, or a producer adds the same data regularly."
-        }
+        RetryEvidence::SameDataLater => (
+            "may be",
+            " Either its consumer fails and puts it back, or a producer adds the same data regularly.",
+        ),
     };
 
     format!(
-        "{item} likely keeps coming back: the same bytes have left the queue and returned at least {retries} times since {since:#}. \
-         {cause} {ADVICE}"
+        "{} {verdict} a poison item: it was retried at least {retries} times since {since:#}.{cause} Look at its data, and move it to \
+         the dead letters if it cannot be processed.",
+        item.name()
     )
 }
 
@@ -479,12 +550,13 @@ fn foreign_child(
     expected_creator: Creator,
     effect: &ForeignChildEffect,
 ) -> String {
-    let example = example.map_or("one of them", FactPath::name);
+    let example = example.map(FactPath::name);
     let consequence = match effect {
         ForeignChildEffect::BlocksLock { library } => {
             return format!(
-                "{example} is not a contender, but {} takes it for the holder, because it sorts first. No client can acquire this lock \
+                "{} is not a contender, but {} takes it for the holder, because it sorts first. No client can acquire this lock \
                  until you delete that znode.",
+                example.unwrap_or("A child"),
                 library.text()
             );
         }
@@ -503,41 +575,44 @@ fn foreign_child(
         ForeignChildEffect::TakenAsItem => {
             "kazoo's consumers take it like an item. Delete the child."
         }
-        ForeignChildEffect::IgnoredByConsumers => "The consumers ignore it.",
+        ForeignChildEffect::IgnoredByConsumers => "Consumers ignore such children.",
         ForeignChildEffect::NotDeclared => {
             "Its name does not match `members` of the declared recipe, or its number is invalid."
         }
         ForeignChildEffect::Unknown => "It is not known how this library treats it.",
     };
 
-    let children = if is_only { "one child" } else { "children" };
+    let (children, example) = match (is_only, example) {
+        (true, Some(name)) => ("a child", format!(": {name}")),
+        (true, None) => ("a child", String::new()),
+        (false, Some(name)) => ("children", format!(", for example {name}")),
+        (false, None) => ("children", String::new()),
+    };
     let creator = match expected_creator {
         Creator::Contender => "contender",
         Creator::Producer => "producer",
     };
 
-    format!(
-        "This directory has {children} that no {creator} created, for example {example}. {consequence}"
-    )
+    format!("This directory has {children} that no {creator} created{example}. {consequence}")
 }
 
 fn left_over_directories(count: u32, example: &FactPath, created: Timestamp) -> String {
     format!(
-        "This directory contains {count} empty directories of unused locks, for example {}, created at {created}. Their library never \
+        "This directory contains {count} empty directories of unused locks, for example {}, created at {created:#}. Their library never \
          deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
          containers.",
         example.name()
     )
 }
 
-fn list_size(percent: u32, full_within: Option<Period>) -> String {
+fn list_size(percent: u32, full_in: Option<Period>) -> String {
     let size = if percent < 100 {
         format!("has reached {percent} % of the 1 MB that a Java client accepts by default")
     } else {
         "exceeds the 1 MB that a Java client accepts by default, so getChildren fails".to_owned()
     };
 
-    let estimate = match full_within {
+    let estimate = match full_in {
         Some(Period::Hour) => " At the current rate, the limit is reached within an hour.",
         Some(Period::Day) => " At the current rate, the limit is reached within a day.",
         Some(Period::Week) => " At the current rate, the limit is reached within a week.",

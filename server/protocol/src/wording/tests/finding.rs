@@ -1,8 +1,10 @@
+use strum::IntoEnumIterator as _;
+
 use super::{CLIENT_NAME, DATA_TIME, assert_sentences, client, path, session, znode};
 use crate::fact::{Client, Excerpt, Verbatim};
 use crate::finding::{
-    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingFact, ForeignChildEffect,
-    ItemClaim, OwnedZnode, Period, RetryEvidence,
+    ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, FindingCode, FindingFact,
+    ForeignChildEffect, ItemClaim, OwnedZnode, Period, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
 use crate::{SessionId, Timestamp, Zxid};
@@ -49,10 +51,11 @@ fn deadlocks() -> Vec<FindingFact> {
 }
 
 fn holders() -> Vec<FindingFact> {
-    let held = |is_exact, may_be_election| FindingFact::HeldLong {
+    let held = |max_minutes, waiter_count, may_be_election| FindingFact::HeldLong {
         holder: client(),
         since: SINCE,
-        is_exact,
+        max_minutes,
+        waiter_count,
         may_be_election,
     };
     let disconnected = |expires| FindingFact::HolderDisconnected {
@@ -67,9 +70,10 @@ fn holders() -> Vec<FindingFact> {
     let end = || Excerpt::new(&znode("nightly/lease_holder"), DATA_TIME);
 
     vec![
-        held(true, false),
-        held(false, false),
-        held(false, true),
+        held(None, 1, false),
+        held(Some(16), 19, false),
+        held(Some(180), 2, true),
+        held(Some(4_320), 2, true),
         disconnected(Some(SINCE)),
         disconnected(None),
         FindingFact::HolderWaits { holder: client() },
@@ -223,24 +227,25 @@ fn foreign_children() -> Vec<FindingFact> {
         ForeignChildEffect::NotDeclared,
         ForeignChildEffect::Unknown,
     ];
-    let several = |example| FindingFact::ForeignChild {
+    let ignored = |is_only, example| FindingFact::ForeignChild {
         example,
-        is_only: false,
+        is_only,
         expected_creator: Creator::Producer,
         effect: ForeignChildEffect::IgnoredByConsumers,
     };
 
     let mut facts = Vec::from(in_locks.map(|effect| foreign(Creator::Contender, effect)));
     facts.push(foreign(Creator::Producer, ForeignChildEffect::TakenAsItem));
-    facts.extend([several(Some(path("jobs/config"))), several(None)]);
+    facts.extend([
+        ignored(false, Some(path("jobs/config"))),
+        ignored(false, None),
+        ignored(true, None),
+    ]);
     facts
 }
 
 fn directories() -> Vec<FindingFact> {
-    let list_size = |percent, full_within| FindingFact::ListSize {
-        percent,
-        full_within,
-    };
+    let list_size = |percent, full_in| FindingFact::ListSize { percent, full_in };
     let sequence_end = |next| FindingFact::SequenceEnd {
         next,
         last: 2_147_483_647,
@@ -281,6 +286,19 @@ fn examples() -> Vec<FindingFact> {
 #[test]
 fn findings_have_sentences() {
     assert_sentences("findings", examples());
+}
+
+#[test]
+fn findings_have_names() {
+    let line = |code: FindingCode| {
+        let (one, several) = code.names();
+        format!("{code}: 1 {one}, 2 {several}\n")
+    };
+    let listing: String = FindingCode::iter().map(line).collect();
+
+    insta::with_settings!({ snapshot_path => "../snapshots", prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!("finding_names", listing);
+    });
 }
 
 #[test]
