@@ -24,6 +24,8 @@ mod hadoop;
 mod kazoo;
 mod release;
 mod systems;
+#[cfg(test)]
+mod tests;
 mod zookeeper;
 
 pub(crate) use detected::{

@@ -11,12 +11,18 @@ use super::{Detection, QueueLayout, Recipe, Structure};
 use crate::holders::HolderRule;
 use crate::members::{DeclaredRecipe, Directory};
 
-const NO_UNIQUE_NAMES: &str = "The next holder's znode could have the same name and be mistaken for this one. If names are never used \
+pub(super) const NO_UNIQUE_NAMES: &str = "The next holder's znode could have the same name and be mistaken for this one. If names are never used \
                                twice, set `unique_names` in the declared recipe. If they contain a sequence number, add the group \
                                `sequence` to `members`.";
 
-const NO_SEQUENCE: &str = "The console cannot give an item a new number, because the declared recipe does not say where the number is. If \
+pub(super) const NO_SEQUENCE: &str = "The console cannot give an item a new number, because the declared recipe does not say where the number is. If \
                            ZooKeeper numbers the items, add the group `sequence` to `members`.";
+
+pub(super) const RELEASE: ReleaseRule = ReleaseRule {
+    revoke: Err("A declared recipe does not describe how to ask its program to release."),
+    waiter_deleted: "It is not known how the program reacts if its znode is deleted while it waits.",
+    ..ReleaseRule::UNKNOWN
+};
 
 pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     let declared = directory.declared()?;
@@ -40,9 +46,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         } else {
             IdentityPin::Parent
         },
-        revoke: Err("A declared recipe does not describe how to ask its program to release."),
-        waiter_deleted: "It is not known how the program reacts if its znode is deleted while it waits.",
-        ..ReleaseRule::UNKNOWN
+        ..RELEASE
     };
 
     Recipe {
