@@ -128,7 +128,7 @@ impl ActionContext {
         let mut planned = self.plan_unredacted(action).await;
         match &mut planned {
             Ok(body) => self.redact_plan(&mut body.plan),
-            Err(refusal) => self.visible_revision().redact_refusal(action, refusal),
+            Err(refusal) => self.visible_revision().redact_refusal(refusal),
         }
         planned
     }
@@ -158,7 +158,7 @@ impl ActionContext {
                 ..
             })
             | Err(ExecuteError::Refused(refusal)) => {
-                self.visible_revision().redact_refusal(&action, refusal);
+                self.visible_revision().redact_refusal(refusal);
             }
             Err(ExecuteError::PlanChanged(plan)) => self.redact_plan(plan),
             Err(ExecuteError::AwaitsApproval(approval)) => self.redact_plan(&mut approval.plan),
@@ -411,7 +411,7 @@ impl ActionContext {
                     Some(AuditDetail::Refused { refusal }) => refusal.clone(),
                     _ => ExecutionRefusal::NotCommitted.into(),
                 };
-                refusal.edit_text(|text| self.visible_revision().redact_text(None, text));
+                self.visible_revision().redact_refusal(&mut refusal);
 
                 ExecutionResult {
                     outcome: Outcome::Refused,

@@ -293,7 +293,7 @@ async fn non_revocable_holder_is_not_asked() {
 
     let revoke = remedy(fixture, "/asked/plain", RemedyKind::Revoke).await;
     assert!(
-        !revoke.offered && revoke.why.contains("has data"),
+        !revoke.offered && revoke.why.to_string().contains("has data"),
         "{revoke:?}"
     );
 
@@ -316,7 +316,10 @@ async fn non_revocable_holder_is_not_asked() {
     .await;
 
     assert!(
-        revocation.why.contains("does not watch its own znode"),
+        revocation
+            .why
+            .to_string()
+            .contains("does not watch its own znode"),
         "{revocation:?}"
     );
 

@@ -163,7 +163,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!((plan.count, plan.refused_count), (399, 1));
     assert_eq!(
-        (plan.refused[0].code, &plan.refused[0].path),
+        (plan.refused[0].refusal.code, &plan.refused[0].path),
         (RefusalCode::Changed, &targets[7].path)
     );
 

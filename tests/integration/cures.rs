@@ -59,7 +59,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
 
     let cure = wait_for_cure(fixture, path, Duration::from_secs(20)).await;
     assert!(
-        cure.offered && cure.why.contains("kazoo before 2.9"),
+        cure.offered && cure.why.to_string().contains("kazoo before 2.9"),
         "{cure:?}"
     );
 

@@ -24,6 +24,8 @@ const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
 
 /// Searches for hidden paths and masked data, also in base64.
 fn find_leak(text: &str) -> Option<&'static str> {
+    // The placeholder for a hidden path reveals nothing.
+    let text = text.replace("(hidden)", "");
     ["hidden", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]
         .into_iter()
         .find(|word| text.contains(word))

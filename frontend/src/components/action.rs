@@ -299,7 +299,7 @@ pub(crate) fn remedy_button(
 
     let disabled_reason = move || match remedy.read().as_ref() {
         None => Some(text::NOT_HOLDING.to_owned()),
-        Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why)),
+        Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why.to_string())),
     };
 
     let target = move || {

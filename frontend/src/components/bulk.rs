@@ -199,7 +199,7 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
         view! {
             <li data-path=path.clone()>
                 <span class="mono" title=path.clone()>{escape_invisible(excluded.path.name())}</span>
-                " " <span class="soft">{prose(&excluded.detail)}</span>
+                " " <span class="soft">{prose(&excluded.refusal.to_string())}</span>
             </li>
         }
     };

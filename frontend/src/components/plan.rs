@@ -256,7 +256,7 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
         view! {
             <li data-testid="plan-excluded" data-path=excluded.path.to_string()>
                 <p class="mono">{excluded.path.to_string()}</p>
-                <p class="soft">{prose(&text::as_sentence(&excluded.detail))}</p>
+                <p class="soft">{prose(&text::as_sentence(&excluded.refusal.to_string()))}</p>
             </li>
         }
         .into_any()

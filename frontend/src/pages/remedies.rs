@@ -106,7 +106,7 @@ fn remedy_row(
         remedy
             .read()
             .as_ref()
-            .map(|remedy| remedy.why.clone())
+            .map(|remedy| remedy.why.to_string())
             .unwrap_or_default()
     });
 
@@ -208,7 +208,7 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     } else {
         "Cannot be repaired now"
     };
-    let reason = remedy.why.clone();
+    let reason = remedy.why.to_string();
     let offered = remedy.offered;
 
     let description = remedy.target.as_ref().map(|target| {

@@ -11,7 +11,7 @@ use crate::tree::Znode;
 mod foreign;
 mod lock;
 
-pub(crate) use foreign::blocking_child;
+pub(crate) use foreign::{BlockingChild, blocking_child};
 pub(crate) use lock::of_lock;
 
 /// Above this number, the directory should be recreated.

@@ -281,16 +281,6 @@ fn mixed_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     if kinds.len() > 1 { kinds } else { Vec::new() }
 }
 
-/// Describes a contender. The text can begin a sentence.
-pub(crate) fn describe_member(member: &Member) -> String {
-    match (&member.identity, member.session) {
-        (Some(identity), Some(session)) => format!("{identity} (session {session})"),
-        (None, Some(session)) => format!("Session {session}"),
-        (Some(identity), None) => identity.clone(),
-        (None, None) => member.name.clone(),
-    }
-}
-
 /// A lock that consists of one znode.
 struct SingleZnode(Member);
 

@@ -7,14 +7,16 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use zooscope_protocol::action::refusal::{TargetChange, ZnodeRefusal};
 use zooscope_protocol::action::{
     Confirmation, Effect, ExcludedZnode, ExpectedZnode, Guard, GuardCode, Prompt, Warning,
 };
-use zooscope_protocol::fact::{Fact as _, Statement};
+use zooscope_protocol::fact::{Fact as _, FactPath, Statement, Verbatim};
 use zooscope_protocol::{
-    AclEntry, Action, Plan, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath, Zxid,
+    AclEntry, Action, Plan, Refusal, SessionId, Step, Target, ZnodePath, Zxid,
 };
 
+use crate::recipes::DetectedRecipe;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -87,6 +89,11 @@ pub fn plan_following(
     Ok(draft.finish_following(cluster, action))
 }
 
+/// The warnings that the plan of an action would have. Fails like [`plan`].
+pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warning>, Refusal> {
+    Ok(draft(state, action, TakenPolicy::Refuse)?.warnings)
+}
+
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
     match action {
         Action::Release(target) => release::release(state, target),
@@ -104,16 +111,9 @@ fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Dr
         Action::SetData(action) => znodes::set_data(state, action),
         Action::SetAcl(action) => set_acl::set_acl(state, action),
         // The saved znodes are not part of the state, see `plan_restore`.
-        Action::Restore(_) => Err(no_snapshot()),
+        Action::Restore(_) => Err(ZnodeRefusal::NoSavedZnodes.into()),
         Action::Batch(batch) => batch::batch(state, &batch.actions),
     }
-}
-
-fn no_snapshot() -> Refusal {
-    Refusal::new(
-        RefusalCode::NothingKept,
-        "this action saved no znodes that could be restored",
-    )
 }
 
 /// A plan without its digest. The digest covers the serialized fields.
@@ -233,32 +233,24 @@ fn digest(input: &impl Serialize) -> String {
 
 /// Fails if the target has changed since the operator saw it.
 fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Znode, Refusal> {
-    let znode = state.tree.get(&target.path).ok_or_else(|| {
-        let detail = format!(
-            "the znode `{}` no longer exists, so there is nothing to do",
-            target.path
-        );
-        Refusal::new(RefusalCode::Changed, detail)
-    })?;
-
+    let path = FactPath::from(&target.path);
+    let Some(znode) = state.tree.get(&target.path) else {
+        return Err(ZnodeRefusal::TargetDeleted { path }.into());
+    };
     check_readable(&target.path, znode)?;
-    let stat = znode.stat();
-    let differences = [
-        (stat.czxid != target.czxid, "it was deleted and recreated"),
-        (stat.owner() != target.session, "another session owns it"),
-        (stat.version != target.version, "its data was changed"),
-    ];
 
-    match differences.iter().find(|(differs, _)| *differs) {
-        None => Ok(znode),
-        Some((_, difference)) => {
-            let detail = format!(
-                "`{}` has changed since you opened it: {difference}. Look at it again",
-                target.path
-            );
-            Err(Refusal::new(RefusalCode::Changed, detail))
-        }
-    }
+    let stat = znode.stat();
+    let change = if stat.czxid != target.czxid {
+        TargetChange::Recreated
+    } else if stat.owner() != target.session {
+        TargetChange::Owner
+    } else if stat.version != target.version {
+        TargetChange::Data
+    } else {
+        return Ok(znode);
+    };
+
+    Err(ZnodeRefusal::TargetChanged { path, change }.into())
 }
 
 /// The executor reads each znode to verify that it is still the planned one.
@@ -266,9 +258,15 @@ fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
     if znode.readable() {
         return Ok(());
     }
-    let detail =
-        format!("the console cannot act on `{path}`, because it has no READ permission there");
-    Err(Refusal::new(RefusalCode::NoAuth, detail))
+    Err(ZnodeRefusal::TargetUnreadable { path: path.into() }.into())
+}
+
+/// Refuses a recipe that forbids actions.
+fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> {
+    match recipe.protection.map(Verbatim::new) {
+        Some(description) => Err(ZnodeRefusal::ProtectedRecipe { description }.into()),
+        None => Ok(()),
+    }
 }
 
 /// The current znode at a path, as a target.
@@ -332,14 +330,6 @@ fn watchers_effect(
 
     let count = saturating_u32(watchers.len());
     (count > 0).then_some(Effect::Watchers { count })
-}
-
-fn not_allowed(detail: impl Into<String>) -> Refusal {
-    Refusal::new(RefusalCode::NotAllowed, detail)
-}
-
-fn bad_request(detail: impl Into<String>) -> Refusal {
-    Refusal::new(RefusalCode::BadRequest, detail)
 }
 
 /// In bytes.

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RefusalCode, Target, Timestamp, ZnodePath};
+use crate::action::{Blockage, Warning};
+use crate::fact::{Statement, Verbatim, fact};
+use crate::redact::{Reader, Redact};
+use crate::{Refusal, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -21,7 +24,7 @@ pub struct Remedy {
     /// Whether it can be done.
     pub offered: bool,
     /// Its effect and requirements, or the reason why it is unavailable.
-    pub why: String,
+    pub why: Statement<Advice>,
     /// Why it cannot be done, for programs.
     pub code: Option<RefusalCode>,
     /// The znode for the action.
@@ -51,8 +54,44 @@ pub enum RemedyKind {
     Cure,
 }
 
+fact!(
+    #[code(AdviceCode)]
+    /// What a remedy does, or why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
+    pub enum Advice {
+        AskToRelease {
+            warnings: Vec<Warning>,
+        },
+        /// `address` is `null` if no server has reported it.
+        StopClient {
+            session: SessionId,
+            address: Option<Verbatim>,
+            timeout_ms: Option<u32>,
+            other_ephemerals: u32,
+        },
+        /// The session is disconnected. `expiry_known` is true if a server has reported when it expires.
+        AwaitExpiry {
+            session: SessionId,
+            expiry_known: bool,
+            timeout_ms: Option<u32>,
+            other_ephemerals: u32,
+        },
+        /// `warnings` has only the main risk. The plan lists all.
+        ForceRelease {
+            warnings: Vec<Warning>,
+        },
+        Cure {
+            blockage: Blockage,
+        },
+        Unavailable {
+            refusal: Refusal,
+        },
+    }
+);
+
+#[cfg(feature = "facts")]
 impl Remedy {
-    pub fn offered(kind: RemedyKind, why: impl Into<String>, target: Option<Target>) -> Self {
+    /// `target` is `None` if the console has no action for it.
+    pub fn offered(kind: RemedyKind, why: Advice, target: Option<Target>) -> Self {
         Self {
             kind,
             offered: true,
@@ -66,11 +105,35 @@ impl Remedy {
         }
     }
 
-    pub fn refused(kind: RemedyKind, why: impl Into<String>, code: RefusalCode) -> Self {
+    /// Has the code of the refusal, and no target.
+    pub fn refused(kind: RemedyKind, refusal: Refusal) -> Self {
         Self {
             offered: false,
-            code: Some(code),
-            ..Self::offered(kind, why, None)
+            code: Some(refusal.code),
+            ..Self::offered(kind, Advice::Unavailable { refusal }, None)
+        }
+    }
+}
+
+/// Removes the remedies whose target is hidden.
+impl Redact for Vec<Remedy> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let is_visible = |target: &Target| reader.can_see(&target.path);
+        self.retain(|remedy| remedy.target.as_ref().is_none_or(is_visible));
+
+        for remedy in self {
+            remedy.why.redact(reader);
+        }
+    }
+}
+
+/// Removes hidden holders.
+impl Redact for Vec<HolderRemedies> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.retain(|holder| reader.can_see(&holder.path));
+
+        for holder in self {
+            holder.remedies.redact(reader);
         }
     }
 }

@@ -3,6 +3,7 @@
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
 
+mod advice;
 mod audit;
 mod effect;
 mod event;

@@ -4,11 +4,12 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
+use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::codec::{Codec, Envelope, Message};
 use zooscope_protocol::delta::Row;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
+use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::view::{
     ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SessionList,
 };
@@ -97,8 +98,8 @@ prop_compose! {
 prop_compose! {
     fn remedy()(path in path(), offered in any::<bool>(), expires in option::of(time())) -> Remedy {
         let target = Target { path, czxid: Zxid(1), version: 0, session: Some(SessionId(7)) };
-        let remedy = Remedy::offered(RemedyKind::Release, "because", Some(target));
-        if offered { remedy } else { Remedy { expires, ..Remedy::refused(RemedyKind::Stop, "not", RefusalCode::NotAllowed) } }
+        let remedy = Remedy::offered(RemedyKind::Release, Advice::ForceRelease { warnings: Vec::new() }, Some(target));
+        if offered { remedy } else { Remedy { expires, ..Remedy::refused(RemedyKind::Stop, LockRefusal::HolderIsPersistent.into()) } }
     }
 }
 

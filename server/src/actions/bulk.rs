@@ -96,7 +96,7 @@ impl ActionContext {
 
         let visible = self.visible_revision();
         let job = planned.map_err(|mut refusal| {
-            refusal.edit_text(|text| visible.redact_text(None, text));
+            visible.redact_refusal(&mut refusal);
             refusal
         })?;
 
@@ -108,9 +108,6 @@ impl ActionContext {
 
         self.actions.bulk_jobs.add(job);
         plan.redact(&**visible.visibility());
-        plan.refused
-            .iter_mut()
-            .for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
 
         Ok(BulkPlanBody {
             plan,

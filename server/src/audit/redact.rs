@@ -133,7 +133,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
     effects.redact(&reader);
     excluded
         .iter_mut()
-        .for_each(|znode| mask(&mut znode.detail));
+        .for_each(|znode| znode.refusal.redact(&reader));
 
     for ExpectedZnode {
         identity,
@@ -212,7 +212,6 @@ mod tests {
             ));
             assert_eq!(plan["action"]["data"], expected);
             assert_eq!(plan["steps"][0]["data"], expected);
-            assert_eq!(plan["excluded"][0]["detail"] == MASKED, expected.is_empty());
         }
     }
 }

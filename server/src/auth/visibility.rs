@@ -21,11 +21,10 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{Deadlock, FindingList, Overview};
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, ChildRange, ClusterInfo, Content, Finding, FindingCode, Item, Lock,
+    AclEntry, Bytes, ChildRange, ClusterInfo, Content, Finding, FindingCode, Item, Lock,
     Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
 };
 
-use super::permission::named_paths;
 use crate::clock;
 
 /// Replaces texts that name clients by masked data.
@@ -236,7 +235,8 @@ impl VisibleRevision {
             Content::Lock(detail) => {
                 if let Some(lock) = &mut detail.lock {
                     lock.findings.redact(&*self.visibility);
-                    self.redact_remedies(&lock.path, &mut detail.remedies, &mut detail.cures);
+                    detail.remedies.redact(&*self.visibility);
+                    detail.cures.redact(&*self.visibility);
                 }
             }
             Content::Queues(list) => {
@@ -289,7 +289,8 @@ impl VisibleRevision {
 
     pub fn remedies(&self, lock: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
         let (mut holders, mut cures) = views::remedies(&self.revision, lock);
-        self.redact_remedies(lock, &mut holders, &mut cures);
+        holders.redact(&*self.visibility);
+        cures.redact(&*self.visibility);
         (holders, cures)
     }
 
@@ -416,14 +417,14 @@ impl VisibleRevision {
     /// Removes hidden paths and masked client names from a plan. Its steps and digest stay the same.
     pub fn redact_plan(&self, plan: &mut Plan) {
         plan.redact(&*self.visibility);
-        for excluded in &mut plan.excluded {
-            self.redact_text(Some(excluded.path.clone()), &mut excluded.detail);
-        }
     }
 
     /// Removes the text of a refusal that names a hidden znode or a client by masked data.
-    pub fn redact_refusal(&self, action: &Action, refusal: &mut Refusal) {
-        refusal.edit_text(|text| self.redact_text(named_paths(action), text));
+    pub fn redact_refusal(&self, refusal: &mut Refusal) {
+        if refusal.reason().is_some() {
+            refusal.redact(&*self.visibility);
+        }
+        refusal.edit_text(|text| self.redact_text(None, text));
     }
 
     /// Removes a text that quotes a hidden path, or names a client by masked data. `about` adds znodes that the text does not quote.
@@ -484,36 +485,6 @@ impl VisibleRevision {
             .iter_mut()
             .for_each(|queue| queue.findings.redact(&*self.visibility));
         overview.deadlocks.redact(&*self.visibility);
-    }
-
-    /// Removes the remedies for hidden holders, and texts that name clients by masked data.
-    fn redact_remedies(
-        &self,
-        lock: &ZnodePath,
-        holders: &mut Vec<HolderRemedies>,
-        cures: &mut Vec<Remedy>,
-    ) {
-        let Some(visibility) = self.restriction() else {
-            return;
-        };
-
-        holders.retain(|holder| visibility.can_see(&holder.path));
-        cures.retain(|cure| {
-            cure.target
-                .as_ref()
-                .is_none_or(|target| visibility.can_see(&target.path))
-        });
-
-        let names = views::hidden_names(&self.revision, lock);
-        for remedy in holders
-            .iter_mut()
-            .flat_map(|holder| &mut holder.remedies)
-            .chain(cures)
-        {
-            if mentions(&remedy.why, &names) {
-                remedy.why = OMITTED.to_owned();
-            }
-        }
     }
 
     /// Removes the origin of a dead letter if it is hidden.

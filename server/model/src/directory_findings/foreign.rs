@@ -34,14 +34,23 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
     Some(lock_finding(directory.path, fact, severity, members))
 }
 
+/// A child that keeps the next contender from getting the lock.
+pub(crate) struct BlockingChild<'a> {
+    /// `None` if it was counted but not found.
+    pub(crate) name: Option<&'a str>,
+}
+
 /// A foreign child that would block the next contender after a release, or a contender of another library that sorts before the holder.
-pub(crate) fn blocking_child<'a>(directory: &Directory<'a>, rule: &HolderRule) -> Option<&'a str> {
+pub(crate) fn blocking_child<'a>(
+    directory: &Directory<'a>,
+    rule: &HolderRule,
+) -> Option<BlockingChild<'a>> {
     let kinds = rule.member_kinds(directory);
     let (_, name) = directory.foreign_children(&kinds)?;
     match kinds.first()? {
         // The declaration says which children count.
         kind if kind.is_declared() => None,
-        MemberKind::GoLock => Some(name.unwrap_or("a child that no contender created")),
+        MemberKind::GoLock => Some(BlockingChild { name }),
         _ => false_holder(directory, &kinds)
             .map(|(name, _)| name)
             .or_else(|| {
@@ -50,7 +59,8 @@ pub(crate) fn blocking_child<'a>(directory: &Directory<'a>, rule: &HolderRule) -
                 others
                     .find(|other| other.sequence <= holder.sequence)
                     .map(|other| &*other.name)
-            }),
+            })
+            .map(|name| BlockingChild { name: Some(name) }),
     }
 }
 

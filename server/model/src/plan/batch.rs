@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::action::refusal::BatchRefusal;
 use zooscope_protocol::action::{
     Batch, ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd,
 };
@@ -9,16 +10,13 @@ use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
 use super::items::TakenPolicy;
-use super::{Draft, bad_request, draft, set_acl, subtree};
+use super::{Draft, draft, set_acl, subtree};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
 pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
     if actions.len() > Batch::MAX_ACTIONS {
-        return Err(bad_request(format!(
-            "`actions` can have at most {} entries",
-            Batch::MAX_ACTIONS
-        )));
+        return Err(BatchRefusal::BatchTooLong.into());
     }
     actions.iter().try_for_each(check_action)?;
     combine(actions, |action| draft(state, action, TakenPolicy::Refuse))
@@ -32,13 +30,13 @@ pub fn plan_tree_part(
     action: &Action,
 ) -> Result<Plan, Refusal> {
     let Action::Batch(batch) = action else {
-        return Err(bad_request("a subtree is changed in batches"));
+        return Err(BatchRefusal::NotSubtreeBatch.into());
     };
 
     let draft = combine(&batch.actions, |action| match action {
         Action::Delete(target) => subtree::delete_part(state, target),
         Action::SetAcl(action) => set_acl::set_acl_part(state, action),
-        _ => Err(bad_request("only `delete` and `set_acl` change a subtree")),
+        _ => Err(BatchRefusal::NotSubtreeBatch.into()),
     })?;
     Ok(draft.finish(cluster, action))
 }
@@ -47,9 +45,7 @@ fn combine(
     actions: &[Action],
     plan: impl Fn(&Action) -> Result<Draft, Refusal>,
 ) -> Result<Draft, Refusal> {
-    let first = actions
-        .first()
-        .ok_or_else(|| bad_request("`actions` must not be empty"))?;
+    let first = actions.first().ok_or(BatchRefusal::EmptyBatch)?;
     let confirm = Confirmation::by_count(Prompt::ItemCount, actions.len());
 
     // ZooKeeper has no transactions for ACLs.
@@ -65,15 +61,13 @@ fn combine(
     let mut known = BTreeSet::new();
     for action in actions {
         if action.kind() != first.kind() {
-            return Err(bad_request("the `actions` must have the same `type`"));
+            return Err(BatchRefusal::MixedBatch.into());
         }
         if action
             .target()
             .is_none_or(|target| !known.insert(target.path.clone()))
         {
-            return Err(bad_request(
-                "each of the `actions` must have a different znode",
-            ));
+            return Err(BatchRefusal::BatchRepeatsZnode.into());
         }
 
         let plan = plan(action)?;
@@ -114,17 +108,14 @@ fn combine(
 
 fn check_action(action: &Action) -> Result<(), Refusal> {
     match action {
-        Action::Requeue(requeue) if requeue.to == QueueEnd::Head => Err(bad_request(
-            "only one item can become the first of a queue; requeue the items to the tail",
-        )),
+        Action::Requeue(requeue) if requeue.to == QueueEnd::Head => {
+            Err(BatchRefusal::BatchToHead.into())
+        }
         Action::Requeue(_)
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_)
         | Action::Delete(_) => Ok(()),
-        other => Err(bad_request(format!(
-            "`{}` cannot be part of a batch",
-            other.kind()
-        ))),
+        _ => Err(BatchRefusal::NotBatchable.into()),
     }
 }

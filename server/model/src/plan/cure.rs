@@ -5,6 +5,7 @@
 //! - A reader of kazoo before 2.9 that waits for a later writer continues when the writer's znode is deleted. The writer stays blocked until it
 //!   wakes.
 
+use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{
     Blockage, CurableFinding, Effect, Guard, IrreversibleChange, Warning,
 };
@@ -12,7 +13,7 @@ use zooscope_protocol::fact::{Client, FactPath};
 use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::holder::LockMember;
-use super::{Draft, current_znode, not_allowed, target};
+use super::{Draft, check_unprotected, current_znode, target};
 use crate::state::ClusterState;
 
 struct LockCure {
@@ -39,23 +40,15 @@ pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Bloc
 
 pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
-    let no_cure = || {
-        not_allowed(
-            "deleting this znode resolves no known problem. A cure exists only for a wedged Curator semaphore, and for a reader of kazoo \
-             before 2.9 that waits for a later writer",
-        )
-    };
 
-    let (lock_path, lock) = state.lock_of(&target.path).ok_or_else(no_cure)?;
-    if let Some(reason) = lock.recipe.protection {
-        return Err(not_allowed(reason));
-    }
+    let (lock_path, lock) = state.lock_of(&target.path).ok_or(LockRefusal::NoCure)?;
+    check_unprotected(&lock.recipe)?;
 
     let cure = find_cures(state, &lock_path)
         .into_iter()
         .find(|cure| cure.path == target.path);
-    let cure = cure.ok_or_else(no_cure)?;
-    let contender = LockMember::at(state, &target.path).ok_or_else(no_cure)?;
+    let cure = cure.ok_or(LockRefusal::NoCure)?;
+    let contender = LockMember::at(state, &target.path).ok_or(LockRefusal::NoCure)?;
     contender.check_certain()?;
 
     let mut draft = contender.draft();

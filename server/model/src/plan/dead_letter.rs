@@ -1,15 +1,14 @@
 //! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs` documents the layout.
 
 use sha2::{Digest as _, Sha256};
+use zooscope_protocol::action::refusal::DeadLetterRefusal;
 use zooscope_protocol::action::{DeadLetter, Effect, TailPosition, Warning};
 use zooscope_protocol::fact::Excerpt;
-use zooscope_protocol::{
-    DeadLetterOrigin, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
-};
+use zooscope_protocol::{DeadLetterOrigin, QueueKind, Refusal, Step, Target, ZnodePath};
 
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::protection::check_reserved;
-use super::{Draft, expected_znode, not_allowed};
+use super::{Draft, expected_znode};
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -36,8 +35,10 @@ pub(super) fn dead_letter(
         .child(&letter_name(target))
         .map_err(|_| not_item())?;
     if state.tree.get(&letter).is_some() {
-        let detail = format!("`{letter}` already exists; delete it if you do not need it");
-        return Err(Refusal::new(RefusalCode::Exists, detail));
+        return Err(DeadLetterRefusal::DeadLetterExists {
+            path: letter.into(),
+        }
+        .into());
     }
 
     let mut draft = item.draft(target)?;
@@ -99,9 +100,10 @@ fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
 /// Refuses a directory in which dead letters would do harm.
 fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Refusal> {
     if check_reserved(directory).is_err() {
-        return Err(not_allowed(format!(
-            "`{directory}` cannot contain dead letters; name another directory in `[[dead_letter]]`"
-        )));
+        return Err(DeadLetterRefusal::DeadLettersReserved {
+            directory: directory.into(),
+        }
+        .into());
     }
 
     let is_used = |path: &ZnodePath| match state.queue(path) {
@@ -111,10 +113,7 @@ fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Re
 
     match std::iter::successors(Some(directory.clone()), ZnodePath::parent).find(is_used) {
         None => Ok(()),
-        Some(path) => Err(not_allowed(format!(
-            "`{path}` is a lock or a queue, and dead letters in it would disturb its clients; name another directory for this queue in \
-             `[[dead_letter]]` of the configuration"
-        ))),
+        Some(path) => Err(DeadLetterRefusal::DeadLettersInRecipe { path: path.into() }.into()),
     }
 }
 
@@ -130,12 +129,8 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let (origin_path, origin_znode) = origin_znode(&item)?;
     check_size(item.znode)?;
 
-    let origin = item.item.dead_letter_origin.as_ref().ok_or_else(|| {
-        not_allowed(
-            "the origin of the item cannot be read, so the item cannot be returned automatically; add its data as a new item, and delete \
-             this one",
-        )
-    })?;
+    let origin = item.item.dead_letter_origin.as_ref();
+    let origin = origin.ok_or(DeadLetterRefusal::OriginUnreadable)?;
 
     check_origin(state, origin)?;
     let directory = origin.prefix.parent().unwrap_or_default();
@@ -183,14 +178,13 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     });
 
     let Some(directory) = directory else {
-        return Err(not_allowed(
-            "the origin of the item was not written by this console; add its data as a new item, and delete this one",
-        ));
+        return Err(DeadLetterRefusal::OriginInconsistent.into());
     };
     let Some(znode) = state.tree.get(&directory) else {
-        return Err(not_allowed(format!(
-            "the item came from `{directory}`, which no longer exists; create the queue first"
-        )));
+        return Err(DeadLetterRefusal::OriginDeleted {
+            directory: directory.into(),
+        }
+        .into());
     };
 
     let is_lock = state.lock(queue_path).is_some() || state.lock(&directory).is_some();
@@ -200,9 +194,10 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         }
         // The item came from this empty directory, so it is a queue, unless it is known as a lock.
         None if znode.child_count() == 0 && !znode.is_ephemeral() && !is_lock => Ok(()),
-        _ => Err(not_allowed(format!(
-            "`{queue_path}` is no longer the queue from which the item came"
-        ))),
+        _ => Err(DeadLetterRefusal::OriginReplaced {
+            queue: queue_path.into(),
+        }
+        .into()),
     }
 }
 
@@ -216,8 +211,6 @@ pub(super) fn origin_znode<'a>(item: &QueuedItem<'a>) -> Result<(ZnodePath, &'a 
         item.item.path.child(DeadLetterOrigin::ZNODE_NAME),
     ) {
         (Some(origin), 1, Ok(path)) => Ok((path, origin)),
-        _ => Err(not_allowed(
-            "only dead letters of this console can be returned, with `origin` and nothing else below them",
-        )),
+        _ => Err(DeadLetterRefusal::ForeignDeadLetter.into()),
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{
     Confirmation, Effect, ExcludedZnode, Guard, NamedLock, Prompt, SessionTarget, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{MemberState, Refusal, RefusalCode, SessionId, Step, ZnodePath};
+use zooscope_protocol::{MemberState, Refusal, SessionId, Step, ZnodePath};
 
 use super::Draft;
 use super::holder::LockMember;
@@ -42,13 +43,10 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
 
         match holder {
             Ok(holder) => holdings.releasable.push(holder),
-            Err(refusal) => {
-                holdings.excluded.push(ExcludedZnode {
-                    path: path.clone(),
-                    code: refusal.code,
-                    detail: refusal.to_string(),
-                });
-            }
+            Err(refusal) => holdings.excluded.push(ExcludedZnode {
+                path: path.clone(),
+                refusal,
+            }),
         }
     }
     holdings.check(target.session)?;
@@ -65,22 +63,15 @@ impl SessionHoldings<'_> {
         const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
 
         let Some((_, first)) = self.releasable.first() else {
-            return Err(match self.excluded.as_slice() {
-                [] => Refusal::new(
-                    RefusalCode::NotHolder,
-                    format!("session {session} holds no known lock; there is nothing to release"),
-                ),
-                [only] => Refusal::new(only.code, format!("`{}`: {}", only.path, only.detail)),
-                [first, rest @ ..] => Refusal::new(
-                    first.code,
-                    format!(
-                        "nothing that session {session} holds may be released. `{}`: {}; and {} more",
-                        first.path,
-                        first.detail,
-                        rest.len()
-                    ),
-                ),
-            });
+            let refusal = match self.excluded.split_first() {
+                None => LockRefusal::SessionHoldsNothing { session },
+                Some((first, others)) => LockRefusal::NothingReleasable {
+                    session,
+                    first: first.into(),
+                    more: saturating_u32(others.len()),
+                },
+            };
+            return Err(refusal.into());
         };
 
         let bytes: usize = self
@@ -90,13 +81,12 @@ impl SessionHoldings<'_> {
             .map(step_bytes)
             .sum();
         if self.releasable.len() > MAX_HOLDERS || bytes > MAX_BYTES {
-            let detail = format!(
-                "session {session} holds {} locks and leases that may be released, which are too many for one transaction. Stop its client, \
-                 which releases them all, or release them one by one, `{}` first",
-                self.releasable.len(),
-                first.member.path,
-            );
-            return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
+            return Err(LockRefusal::TooManyLocks {
+                session,
+                count: saturating_u32(self.releasable.len()),
+                first: FactPath::from(&first.member.path),
+            }
+            .into());
         }
 
         Ok(())

@@ -4,16 +4,17 @@
 //! has no connection, or by force. Another consumer may create a claim with the same name, so the claim's own data is written back to it
 //! first to detect a change. No client watches that data.
 
+use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{
     Confirmation, ConsumerLibrary, Effect, GiveBack, Guard, IrreversibleChange, Prompt,
     ReturnPosition, TailPosition, TouchedZnode, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Refusal, RefusalCode, SessionId, Step};
+use zooscope_protocol::{Refusal, SessionId, Step};
 
 use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
-use super::{Draft, expected_znode, identity_guards, not_allowed};
+use super::{Draft, expected_znode, identity_guards};
 use crate::state::ClusterState;
 
 pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {
@@ -21,16 +22,10 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
     if item.queue.claims.is_none() {
-        return Err(not_allowed(
-            "consumers of this queue do not record the items that they have taken: they delete an item before they process it, so there is \
-             nothing to return. Add the item again if it was lost",
-        ));
+        return Err(ItemRefusal::QueueWithoutClaims.into());
     }
     let Some((claim, session)) = item.items.claim(&item.item.name) else {
-        return Err(Refusal::new(
-            RefusalCode::NotTaken,
-            "no consumer has taken the item, so it is already available",
-        ));
+        return Err(ItemRefusal::ItemNotTaken.into());
     };
 
     let claim_znode = state
@@ -110,22 +105,11 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
 }
 
 fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
-    let Some(session) = session else {
-        let detail = "the item's claim has no known owner, so the console cannot tell whether a consumer is still processing the item. Find out \
-                      who created the claim, or use force if processing the item twice does no harm";
-        return Refusal::new(RefusalCode::OwnerAlive, detail);
-    };
-
-    let connection = if connected == Some(true) {
-        "which is connected"
-    } else {
-        "and not every server reports whether it is still connected"
-    };
-    let detail = format!(
-        "the item is taken by session {session}, {connection}: if it were returned now, it would be processed twice. Stop that consumer, \
-         or wait until its session ends. Use force only if processing the item twice does no harm"
-    );
-    Refusal::new(RefusalCode::OwnerAlive, detail)
+    let certain = connected == Some(true);
+    match session {
+        Some(session) => ItemRefusal::ConsumerAlive { session, certain }.into(),
+        None => ItemRefusal::ConsumerUnknown.into(),
+    }
 }
 
 fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec<Warning> {

@@ -6,16 +6,15 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Confirmation, ExpectedZnode, Guard, Prompt, TouchedZnode};
-use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::fact::{Client, Excerpt, FactPath, Verbatim};
 use zooscope_protocol::{
-    Action, Confidence, LockKind, Member, MemberState, Refusal, RefusalCode, Step, Target,
-    Timestamp, ZnodePath,
+    Action, Confidence, LockKind, Member, MemberState, Refusal, Step, Target, Timestamp, ZnodePath,
 };
 
-use super::{Draft, check_readable, expected_znode, identity_guards, not_allowed};
-use crate::directory_findings::blocking_child;
-use crate::holders::describe_member;
+use super::{Draft, check_readable, check_unprotected, expected_znode, identity_guards};
+use crate::directory_findings::{BlockingChild, blocking_child};
 use crate::members::INNER_LOCK_SUFFIX;
 use crate::recipes::{DetectedLock, IdentityPin, outer_directory};
 use crate::state::ClusterState;
@@ -47,68 +46,57 @@ impl<'a> LockMember<'a> {
             .lock_of(path)
             .ok_or_else(|| not_contender(state, path))?;
         if lock.rule.companion_name() == Some(path.name()) {
-            return Err(not_allowed(
-                "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each other \
-                 forever. End the process of a participant instead",
-            ));
+            return Err(LockRefusal::IsBarrierSignal.into());
         }
-        if let Some(reason) = lock.recipe.protection {
-            return Err(not_allowed(reason));
-        }
+        check_unprotected(&lock.recipe)?;
 
         if is_in_inner_lock(lock, &lock_path, path) {
-            return Err(not_allowed(
-                "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let \
-                 too many clients hold a kazoo semaphore. Release one of the holders instead",
-            ));
+            return Err(LockRefusal::IsInInnerLock.into());
         }
 
         let contender = Self::at(state, path).ok_or_else(|| not_contender(state, path))?;
-        let waiter_deleted = lock.release.waiter_deleted;
-        let not_holder = |reason: &str| Err(Refusal::new(RefusalCode::NotHolder, reason));
-        match contender.member.state {
-            MemberState::Holding => Ok(contender),
-            MemberState::Pending => not_holder(&format!(
-                "this lease is pending, so its client still waits and holds nothing. {waiter_deleted} Release a holder instead"
-            )),
-            MemberState::Present => Err(not_allowed(format!(
-                "this is a member of a group, so it holds nothing that could be released. {waiter_deleted}"
-            ))),
-            MemberState::Waiting => not_holder(&format!(
-                "this client waits for the lock and holds nothing. {waiter_deleted} Release the holder instead"
-            )),
-        }
+        let reaction = || Verbatim::new(lock.release.waiter_deleted);
+        let refusal = match contender.member.state {
+            MemberState::Holding => return Ok(contender),
+            MemberState::Pending => LockRefusal::IsPendingLease {
+                reaction: reaction(),
+            },
+            MemberState::Present => LockRefusal::IsGroupMember {
+                reaction: reaction(),
+            },
+            MemberState::Waiting => LockRefusal::IsWaiter {
+                reaction: reaction(),
+            },
+        };
+
+        Err(refusal.into())
     }
 
     pub(super) fn check_deletable(&self, state: &ClusterState) -> Result<(), Refusal> {
         check_readable(&self.member.path, self.znode)?;
         if self.znode.child_count() > 0 {
-            return Err(not_allowed(
-                "the znode has children, although contenders of this recipe have none; look at them first",
-            ));
+            return Err(LockRefusal::HolderHasChildren.into());
         }
 
         self.check_certain()?;
         if self.lock.release.pin == IdentityPin::Never {
-            return Err(not_allowed(format!(
-                "it is not known how a holder of this recipe reacts, or who gets the lock next. {}",
-                self.lock.release.waiter_deleted
-            )));
+            return Err(self.reaction_unknown());
         }
 
         let directory = state
             .directory(&self.lock_path)
             .ok_or_else(|| no_lock(&self.member.path))?;
         if let Some(end) = self.lock.rule.lease_ended_at(&directory, state.at) {
-            return Err(not_allowed(format!(
-                "there is nothing to release: by its holder's clock, the lease ended at {end:#}, and the next client that asks gets it"
-            )));
+            let end = Excerpt::new(&self.member.path, format!("{end:#}"));
+            return Err(LockRefusal::LeaseEnded { end }.into());
         }
-        if let Some(name) = blocking_child(&directory, &self.lock.rule) {
-            return Err(not_allowed(format!(
-                "`{name}` is in this lock's directory, but is not a contender. It can prevent the next client from getting the lock. Find \
-                 out what it is, and delete it first"
-            )));
+        if let Some(BlockingChild { name }) = blocking_child(&directory, &self.lock.rule) {
+            return Err(
+                match name.and_then(|name| self.lock_path.child(name).ok()) {
+                    Some(path) => LockRefusal::BlockingChild { child: path.into() }.into(),
+                    None => LockRefusal::UnknownBlockingChild.into(),
+                },
+            );
         }
 
         if self.lock.recipe.declared.is_none()
@@ -119,15 +107,19 @@ impl<'a> LockMember<'a> {
         Ok(())
     }
 
+    fn reaction_unknown(&self) -> Refusal {
+        let reaction = Verbatim::new(self.lock.release.waiter_deleted);
+        LockRefusal::ReactionUnknown { reaction }.into()
+    }
+
     fn holder_waits(&self) -> Refusal {
         let recipe = self.lock.recipe.names.first().copied().unwrap_or_default();
-        let detail = format!(
-            "ZooKeeper's watches show that {} waits for another client. So this lock does not work like `{recipe}`, and its holder is \
-             unknown. Declare a recipe for `{}` on the Recipes page first",
-            describe_member(&self.member),
-            self.lock_path
-        );
-        Refusal::new(RefusalCode::HolderWaits, detail)
+        let refusal = LockRefusal::HolderWaits {
+            client: Client::of(&self.member),
+            recipe: Verbatim::new(recipe),
+            lock: FactPath::from(&self.lock_path),
+        };
+        refusal.into()
     }
 
     /// Compares the holder with the servers' watches. `None` if there is no other contender, or if the znode is persistent.
@@ -146,11 +138,9 @@ impl<'a> LockMember<'a> {
         if self.lock.recipe.confidence != Confidence::Likely {
             return Ok(());
         }
-        Err(not_allowed(format!(
-            "`{}` only looks like a lock: other programs create the same layout, and may react differently if a znode is deleted. If you \
-             know the program, declare its recipe",
-            self.lock_path
-        )))
+
+        let lock = FactPath::from(&self.lock_path);
+        Err(LockRefusal::LikelyLock { lock }.into())
     }
 
     /// The draft of an action on this znode. It is confirmed with the name of the lock.
@@ -194,14 +184,11 @@ impl<'a> LockMember<'a> {
                 let parent = path
                     .parent()
                     .and_then(|path| Some((state.tree.get(&path)?.stat().czxid, path)));
-                let (czxid, path) = parent
-                    .ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?;
+                let (czxid, path) = parent.ok_or(LockRefusal::NoParentToPin)?;
                 vec![Step::Pin { path, czxid }, delete]
             }
             IdentityPin::Never => {
-                return Err(not_allowed(
-                    "it is not known how a holder of this recipe reacts",
-                ));
+                return Err(self.reaction_unknown());
             }
         })
     }
@@ -258,20 +245,14 @@ pub fn unchecked_locks(
 }
 
 fn no_lock(path: &ZnodePath) -> Refusal {
-    Refusal::new(
-        RefusalCode::NoLock,
-        format!("`{path}` is not a contender of a known lock"),
-    )
+    LockRefusal::NotContender { path: path.into() }.into()
 }
 
 /// Why a znode that is not a contender is never deleted.
 fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     let is_known = |path: &ZnodePath| state.lock(path).is_some() || state.queue(path).is_some();
     if is_known(path) || outer_directory(path).is_some_and(|outer| is_known(&outer)) {
-        return not_allowed(
-            "this is the directory of a lock or queue. Deleting it would wake all waiters at once, and several of them could get the \
-             lock. Release a holder instead",
-        );
+        return LockRefusal::IsRecipeDirectory.into();
     }
 
     let taken = path
@@ -279,8 +260,7 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
         .filter(|parent| parent.name() == "taken")
         .and_then(|taken| taken.parent());
     if taken.is_some_and(|queue| state.queue(&queue).is_some()) {
-        let detail = "this is a consumer's claim on an item: return the item on the queue's page";
-        return Refusal::new(RefusalCode::NoLock, detail);
+        return LockRefusal::IsClaim.into();
     }
 
     no_lock(path)

@@ -1,11 +1,11 @@
 //! Names new items. The name decides their position in the queue.
 
+use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Due, Put, Warning};
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Item, QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::items::{QueuedItem, not_item};
-use super::{bad_request, not_allowed};
 use crate::members::{DELAY_QUEUE_TIMES, MemberKind};
 use crate::recipes::DetectedQueue;
 
@@ -26,9 +26,7 @@ pub(super) fn new_item_prefix(
     let id = put.id.as_deref();
     check_options(queue, priority.is_some(), due.is_some())?;
     if id.is_some() && queue.kind != QueueKind::Id {
-        return Err(not_allowed(
-            "the items of this queue have no ids; omit `id`",
-        ));
+        return Err(ItemRefusal::QueueWithoutIds.into());
     }
 
     Ok(match (queue.item_kind, queue.kind) {
@@ -45,9 +43,7 @@ pub(super) fn new_item_prefix(
         (MemberKind::CuratorItem, _) => "queue-".to_owned(),
         (MemberKind::SimpleItem, _) => "qn-".to_owned(),
         _ => {
-            return Err(not_allowed(
-                "the console does not know how the items of this queue are named and encoded",
-            ));
+            return Err(ItemRefusal::ItemFormatUnknown.into());
         }
     })
 }
@@ -66,9 +62,7 @@ pub(super) fn tail_prefix(
         (MemberKind::CuratorItem, Some(priority), _) => priority_prefix(priority),
         (MemberKind::CuratorItem, None, Some(due)) => delay_prefix(due, now)?,
         _ => {
-            return Err(not_allowed(
-                "the console does not know how this queue encodes priorities, so it cannot change them",
-            ));
+            return Err(ItemRefusal::PriorityFormatUnknown.into());
         }
     };
     item.sibling_path(&name)
@@ -82,7 +76,7 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
         .first()
         .ok_or_else(|| not_item(&item.item.path))?;
     if first.name == item.item.name {
-        return Err(not_allowed("the item is already the first of this queue"));
+        return Err(ItemRefusal::AlreadyFirst.into());
     }
     if item.queue.kind == QueueKind::Delay {
         return earlier_time(item, &first);
@@ -104,11 +98,10 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
         _ => None,
     });
     let Some((priority, name)) = name else {
-        return Err(not_allowed(format!(
-            "the item cannot be placed before {}, because there is neither a lower number nor a lower priority. Move the items before \
-             this one to the tail instead",
-            first.name
-        )));
+        return Err(ItemRefusal::NoLowerNumber {
+            first: first.path.into(),
+        }
+        .into());
     };
 
     let warning = Warning::PriorityChanges {
@@ -126,10 +119,10 @@ fn earlier_time(
 ) -> Result<(NewName, Option<Warning>), Refusal> {
     let time = first.not_before.map(|time| Timestamp(time.0 - 1));
     let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {
-        return Err(not_allowed(format!(
-            "{} is first and has no time, and no item with a time comes before it",
-            first.name
-        )));
+        return Err(ItemRefusal::NoEarlierTime {
+            first: FactPath::from(&first.path),
+        }
+        .into());
     };
 
     let path = item.sibling_path(&time_prefix(time))?;
@@ -149,14 +142,10 @@ fn check_options(queue: &DetectedQueue, has_priority: bool, has_time: bool) -> R
         MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem
     ) || curator_kind == Some(QueueKind::Priority);
     if has_priority && !allows_priority {
-        return Err(not_allowed(
-            "the items of this queue have no priorities; omit `priority`",
-        ));
+        return Err(ItemRefusal::QueueWithoutPriorities.into());
     }
     if has_time && curator_kind != Some(QueueKind::Delay) {
-        return Err(not_allowed(
-            "the items of this queue have no time of their own; omit `not_before`",
-        ));
+        return Err(ItemRefusal::QueueWithoutTimes.into());
     }
 
     Ok(())
@@ -166,7 +155,7 @@ fn kazoo_prefix(priority: i32) -> Result<String, Refusal> {
     if (0..=999).contains(&priority) {
         return Ok(format!("entry-{priority:03}-"));
     }
-    Err(bad_request("`priority` must be 0 to 999 in a kazoo queue"))
+    Err(ItemRefusal::BadKazooPriority.into())
 }
 
 /// Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7. Consumers compare the names as texts.
@@ -187,7 +176,5 @@ fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
     if DELAY_QUEUE_TIMES.contains(&time.0) {
         return Ok(time_prefix(time));
     }
-    Err(bad_request(
-        "`not_before` must be in the years 2001 to 2100",
-    ))
+    Err(ItemRefusal::BadDueTime.into())
 }

@@ -1,12 +1,10 @@
 //! The checks that all actions on queue items share.
 
-use zooscope_protocol::action::refusal::PlanRefusal;
+use zooscope_protocol::action::refusal::{DeadLetterRefusal, ItemRefusal};
 use zooscope_protocol::action::{Confirmation, Effect, Guard, Prompt, Warning};
-use zooscope_protocol::{
-    Confidence, Item, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
-};
+use zooscope_protocol::{Confidence, Item, QueueKind, Refusal, Step, Target, ZnodePath};
 
-use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed};
+use super::{Draft, check_unprotected, current_znode, expected_znode, identity_guards};
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
@@ -78,14 +76,10 @@ impl<'a> QueuedItem<'a> {
     /// Refuses dead letters, and items that have children or are too large.
     pub(super) fn check_movable(&self) -> Result<(), Refusal> {
         if self.is_dead_letter() {
-            return Err(not_allowed(
-                "this is a dead letter. Replay it to return it to its queue, or delete it",
-            ));
+            return Err(DeadLetterRefusal::IsDeadLetter.into());
         }
         if self.znode.child_count() > 0 {
-            return Err(not_allowed(
-                "the item has children, although items of this recipe have none; look at them first",
-            ));
+            return Err(ItemRefusal::ItemHasChildren.into());
         }
 
         check_size(self.znode)
@@ -104,12 +98,11 @@ impl<'a> QueuedItem<'a> {
             return Ok(());
         };
 
-        let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
-        let detail = format!(
-            "the item is taken{consumer} (`{claim}`): if it were moved now, it would be processed twice. Wait until the consumer has \
-             finished, or stop it; the item becomes available when its session ends"
-        );
-        Err(Refusal::new(RefusalCode::Taken, detail))
+        Err(ItemRefusal::ItemTaken {
+            claim: claim.into(),
+            session,
+        }
+        .into())
     }
 
     /// The step that makes the transaction fail if a consumer has the item of this name.
@@ -123,13 +116,12 @@ impl<'a> QueuedItem<'a> {
 
     /// The item's name without its number.
     pub(super) fn name_prefix(&self) -> Result<&str, Refusal> {
-        self.queue.item_prefix(&self.item.name).ok_or_else(|| match self.queue.recipe.declared {
-            None => not_item(&self.item.path),
-            Some(_) => not_allowed(
-                "the console cannot give the item a new number, because its name does not end with one, or the group `sequence` is \
-                 missing in `members` of the declared recipe",
-            ),
-        })
+        self.queue
+            .item_prefix(&self.item.name)
+            .ok_or_else(|| match self.queue.recipe.declared {
+                None => not_item(&self.item.path),
+                Some(_) => ItemRefusal::NoSequenceGroup.into(),
+            })
     }
 
     pub(super) fn sibling_path(&self, name: &str) -> Result<ZnodePath, Refusal> {
@@ -170,20 +162,17 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
     if znode.stat().data_length <= MAX_DATA_BYTES {
         return Ok(());
     }
-    let detail = "the item's data is too large to be moved in one transaction";
-    Err(Refusal::new(RefusalCode::DataTooLarge, detail))
+    Err(ItemRefusal::ItemTooLarge.into())
 }
 
 /// Refuses queues of other systems, and directories that only look like a queue.
 pub(super) fn check_allowed(path: &ZnodePath, queue: &DetectedQueue) -> Result<(), Refusal> {
-    match queue.recipe.protection {
-        Some(reason) => Err(not_allowed(reason)),
-        None if queue.recipe.confidence == Confidence::Likely => Err(not_allowed(format!(
-            "`{path}` only looks like a queue: other programs create the same layout, and may react differently if an item moves. If you \
-             know the program, declare its recipe"
-        ))),
-        None => Ok(()),
+    check_unprotected(&queue.recipe)?;
+    if queue.recipe.confidence == Confidence::Likely {
+        return Err(ItemRefusal::LikelyQueue { queue: path.into() }.into());
     }
+
+    Ok(())
 }
 
 /// The queue that has its items in a directory.
@@ -203,5 +192,5 @@ pub(super) fn queue_with_items<'a>(
 }
 
 pub(super) fn not_item(path: &ZnodePath) -> Refusal {
-    PlanRefusal::NotItem { path: path.into() }.into()
+    ItemRefusal::NotItem { path: path.into() }.into()
 }

@@ -2,12 +2,12 @@
 
 use std::iter::successors;
 
+use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{DirectoryKind, Protection, RecipeDirectory, Warning};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
 use super::holder::is_in_inner_lock;
-use super::not_allowed;
 use crate::members::LOCK_PATH_SUFFIXES;
 use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
@@ -36,19 +36,11 @@ pub(super) fn check_change(
         return Ok(Vec::new());
     };
     if owner.is_member && owner.protection().is_none() {
-        let (kind, advice) = match owner.lock_or_queue.kind() {
-            DirectoryKind::Group => ("group", "stop its client"),
-            DirectoryKind::Lock => ("lock", "use the action `release`"),
-            DirectoryKind::Queue => (
-                "queue",
-                "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
-            ),
+        let refusal = ZnodeRefusal::MemberOfRecipe {
+            path: znode.into(),
+            owner: owner.directory(),
         };
-
-        let path = &owner.path;
-        return Err(not_allowed(format!(
-            "`{znode}` belongs to the {kind} `{path}`; {advice} instead"
-        )));
+        return Err(refusal.into());
     }
 
     Ok(vec![owner.warning()])
@@ -63,15 +55,8 @@ pub(super) fn check_new_child(
         return Ok(Vec::new());
     };
     if owner.lock_or_queue.is_certain() && owner.protection().is_none() {
-        let path = &owner.path;
-        let (kind, advice) = match owner.lock_or_queue.kind() {
-            DirectoryKind::Group => ("group", "create it elsewhere"),
-            DirectoryKind::Lock => ("lock", "create it elsewhere"),
-            DirectoryKind::Queue => ("queue", "use the action `put`"),
-        };
-        return Err(not_allowed(format!(
-            "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
-        )));
+        let owner = owner.directory();
+        return Err(ZnodeRefusal::ChildOfRecipe { owner }.into());
     }
 
     Ok(vec![owner.warning()])
@@ -79,14 +64,13 @@ pub(super) fn check_new_child(
 
 /// Refuses the znodes of ZooKeeper and of this console.
 pub(super) fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
-    let owner = match path.segments().next() {
-        None | Some("zookeeper") => "ZooKeeper",
-        Some("zooscope") => "this console",
-        Some(_) => return Ok(()),
-    };
-    Err(not_allowed(format!(
-        "`{path}` belongs to {owner} and cannot be changed here"
-    )))
+    match path.segments().next() {
+        None | Some("zookeeper") => {
+            Err(ZnodeRefusal::ReservedByZookeeper { path: path.into() }.into())
+        }
+        Some("zooscope") => Err(ZnodeRefusal::ReservedByConsole { path: path.into() }.into()),
+        Some(_) => Ok(()),
+    }
 }
 
 fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {

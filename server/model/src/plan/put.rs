@@ -1,40 +1,33 @@
 //! Adding an item to a queue. It has the name and the framing that the recipe's own producers use.
 
+use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Confirmation, CreateMode, Effect, Guard, Prompt, Put, Warning};
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, Step};
 
 use super::items::check_allowed;
-use super::{Draft, bad_request, item_name};
+use super::{Draft, item_name};
 use crate::members::MemberKind;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
 pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
-    let queue = state.queue(&put.queue).ok_or_else(|| {
-        Refusal::new(
-            RefusalCode::NoQueue,
-            format!("no queue is recognised at `{}`", put.queue),
-        )
-    })?;
+    let Some(queue) = state.queue(&put.queue) else {
+        let path = FactPath::from(&put.queue);
+        return Err(ItemRefusal::NotQueue { path }.into());
+    };
 
     check_allowed(&put.queue, queue)?;
     if put.data.0.len() > Put::MAX_DATA {
-        return Err(bad_request(format!(
-            "`data` can have at most {} bytes",
-            Put::MAX_DATA
-        )));
+        return Err(ItemRefusal::NewItemTooLarge.into());
     }
 
     match &put.id {
         Some(id) if id.is_empty() || id.len() > Put::MAX_ID || id.chars().any(char::is_control) => {
-            return Err(bad_request(format!(
-                "`id` must have 1 to {} bytes and no control characters",
-                Put::MAX_ID
-            )));
+            return Err(ItemRefusal::BadItemId.into());
         }
         None if queue.kind == QueueKind::Id => {
-            return Err(bad_request("the items of this queue have ids; set `id`"));
+            return Err(ItemRefusal::ItemIdMissing.into());
         }
         _ => {}
     }
@@ -43,7 +36,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
     let prefix = queue
         .items
         .child(&prefix)
-        .map_err(|error| bad_request(format!("`id`: {error}")))?;
+        .map_err(|_| ItemRefusal::BadItemName)?;
 
     let framed = queue.item_kind == MemberKind::CuratorItem;
     let data = if framed {

@@ -3,13 +3,14 @@
 //! If consumers claim items, the transaction creates and deletes the claim, so it fails if a consumer has the item. The
 //! name keeps its priority, time or id unless another one is requested, and never grows (CURATOR-56).
 
+use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Due, Effect, Guard, QueueEnd, Requeue, TailPosition, Warning};
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::{QueueKind, Refusal, Step};
 
+use super::Draft;
 use super::item_name::{self, NewName};
 use super::items::{QueuedItem, TakenPolicy};
-use super::{Draft, bad_request};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -30,8 +31,7 @@ pub(super) fn requeue(
             (NewName::Numbered(prefix), None)
         }
         QueueEnd::Head if requeue.priority.is_some() || requeue.not_before.is_some() => {
-            let detail = "if `to` is `head`, the item gets the priority or time that it needs; omit `priority` and `not_before`";
-            return Err(bad_request(detail));
+            return Err(ItemRefusal::HeadWithOptions.into());
         }
         QueueEnd::Head => item_name::head_name(&item)?,
     };
@@ -45,10 +45,7 @@ pub(super) fn requeue(
         }),
         NewName::Free(path) => {
             if state.tree.get(&path).is_some() {
-                let detail = format!(
-                    "`{path}` already exists, and no other name comes before the first item"
-                );
-                return Err(Refusal::new(RefusalCode::Exists, detail));
+                return Err(ItemRefusal::HeadNameExists { path: path.into() }.into());
             }
 
             draft.steps.extend(item.try_lock_step(path.name())?);

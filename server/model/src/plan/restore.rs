@@ -3,16 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, Protection, Warning};
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{
-    Action, Confidence, Plan, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath,
-};
+use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::{Action, Confidence, Plan, QueueKind, Refusal, Stat, Step, ZnodePath};
 
 use super::items::queue_with_items;
 use super::protection::check_change;
 use super::znodes::replace_data;
-use super::{Draft, SavedZnode, data_size, no_snapshot, not_allowed, set_acl};
+use super::{Draft, SavedZnode, data_size, set_acl};
 use crate::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -56,7 +55,7 @@ pub fn plan_restore(
     // Parents come first.
     saved.sort_by(|a, b| a.path.cmp(&b.path));
 
-    let first = saved.first().ok_or_else(no_snapshot)?;
+    let first = saved.first().ok_or(ZnodeRefusal::NoSavedZnodes)?;
     let draft = match restoration {
         Restoration::SetData => set_data(state, first),
         Restoration::SetAcl => set_acl::restore(state, first, &saved),
@@ -77,12 +76,11 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
     let is_unchanged =
         |stat: &Stat| stat.czxid == *czxid && stat.version == version.wrapping_add(1);
 
-    let znode = state.tree.get(path).filter(|znode| is_unchanged(znode.stat())).ok_or_else(|| {
-        let detail = format!(
-            "`{path}` has changed since, and restoring its old data would overwrite that change; edit the data instead"
-        );
-        Refusal::new(RefusalCode::Changed, detail)
-    })?;
+    let znode = state
+        .tree
+        .get(path)
+        .filter(|znode| is_unchanged(znode.stat()))
+        .ok_or_else(|| ZnodeRefusal::EditedAgain { path: path.into() })?;
 
     let effect = Effect::DataRestored {
         current_size: data_size(znode),
@@ -106,19 +104,19 @@ fn recreate(
     let mut warnings = Vec::new();
     for znode in deleted {
         if state.tree.get(&znode.path).is_some() {
-            let detail = format!(
-                "`{}` exists, so the deleted znode cannot be restored with its name",
-                znode.path
-            );
-            return Err(Refusal::new(RefusalCode::Exists, detail));
+            return Err(ZnodeRefusal::NameReused {
+                path: FactPath::from(&znode.path),
+            }
+            .into());
         }
 
         let parent = znode.path.parent().unwrap_or_default();
         if !restored.contains(&parent) {
             if state.tree.get(&parent).is_none() {
-                return Err(not_allowed(format!(
-                    "its parent `{parent}` no longer exists; create or restore it first"
-                )));
+                return Err(ZnodeRefusal::ParentDeleted {
+                    parent: parent.into(),
+                }
+                .into());
             }
 
             if let Some((path, queue)) = queue_of_deleted(state, &parent)? {
@@ -158,10 +156,7 @@ fn queue_of_deleted<'a>(
     directory: &ZnodePath,
 ) -> Result<Option<(ZnodePath, &'a DetectedQueue)>, Refusal> {
     if let Some(path) = enclosing_lock(state, directory) {
-        return Err(not_allowed(format!(
-            "it was inside the lock `{path}`. Another client may hold the lock now, so restoring a znode there could result in two \
-             holders. If it was a contender, its client must acquire the lock again"
-        )));
+        return Err(ZnodeRefusal::WasInsideLock { lock: path.into() }.into());
     }
     Ok(queue_with_items(state, directory))
 }

@@ -1,8 +1,9 @@
 //! Actions on an item that keeps coming back. Its znode changes every few seconds, so the action recognises the item by its data. It may be
 //! planned while a consumer has the item, and is then executed as soon as the item is free.
 
+use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{DeadLetter, Requeue};
-use zooscope_protocol::{Action, Refusal, RefusalCode, Target};
+use zooscope_protocol::{Action, Refusal, Target};
 
 use super::items::queue_with_items;
 use super::target;
@@ -38,8 +39,7 @@ pub(super) fn follow(
         return Ok(None);
     }
     if item.away_since.is_some() {
-        let detail = "a consumer has this item at the moment. It keeps coming back, so try again";
-        return Err(Refusal::new(RefusalCode::Taken, detail));
+        return Err(ItemRefusal::ItemAway.into());
     }
 
     let path = old

@@ -3,27 +3,29 @@
 //! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session watches its own znode. Any other client
 //! would only lose its data, and the candidates of a LeaderLatch would never lead again.
 
+use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Effect, MissingWatches, Warning};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Member, Refusal, Step, Target};
 
 use super::holder::LockMember;
-use super::{Draft, current_znode, not_allowed};
+use super::{Draft, current_znode};
 use crate::state::ClusterState;
 
 pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
     let holder = LockMember::holder(state, &target.path)?;
-    holder.lock.release.revoke.map_err(not_allowed)?;
+    if let Err(description) = holder.lock.release.revoke {
+        let description = Verbatim::new(description);
+        return Err(LockRefusal::NotRevocable { description }.into());
+    }
     holder.check_certain()?;
 
     let data = holder.znode.data();
     let stat = holder.znode.stat();
     let was_asked = data == Step::REVOKE_MESSAGE.as_bytes();
     if !was_asked && stat.data_length > 0 {
-        return Err(not_allowed(
-            "the client would ignore the request, and its data would be lost: its znode has data, which Curator does not write for a \
-             revocable lock. Stop its client, or release the lock by force",
-        ));
+        return Err(LockRefusal::HolderHasData.into());
     }
 
     let mut draft = holder.draft();
@@ -70,9 +72,7 @@ fn check_listener(
             MissingWatches::SessionNotReported
         }
         Some(_) => {
-            return Err(not_allowed(
-                "the client would ignore the request: its session does not watch its own znode. Stop its client, or release the lock by force",
-            ));
+            return Err(LockRefusal::HolderNotListening.into());
         }
     };
     Ok(Some(Warning::ListenerUnknown { missing }))

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use zooscope_protocol::action::refusal::AclRefusal;
 use zooscope_protocol::action::{
     AclGrant, Effect, ExcludedZnode, Guard, SavedContent, SetAcl, SubtreeChange, Warning,
 };
-use zooscope_protocol::{AclEntry, Refusal, RefusalCode, Step, Target};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{AclEntry, Refusal, Step, Target};
 
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
-use super::{
-    Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed,
-};
+use super::{Draft, SavedZnode, current_znode, expected_znode, identity_guards};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -33,7 +33,7 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
 
     // ZooKeeper treats -1 as any version.
     if *acl_version < 0 {
-        return Err(bad_request("`acl_version` must not be negative"));
+        return Err(AclRefusal::NegativeAclVersion.into());
     }
 
     let draft = set_acl_part(state, action)?;
@@ -67,12 +67,7 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
         .tree
         .get(path)
         .filter(|znode| znode.stat().czxid == *czxid)
-        .ok_or_else(|| {
-            Refusal::new(
-                RefusalCode::Changed,
-                format!("`{path}` was deleted since, and its ACL with it"),
-            )
-        })?;
+        .ok_or_else(|| AclRefusal::AclTargetDeleted { path: path.into() })?;
 
     Ok(Draft {
         steps: vec![Step::SetAcl {
@@ -98,19 +93,17 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     // An ACL can always be serialised.
     let bytes = serde_json::to_vec(acl).unwrap_or_default().len();
     if bytes > MAX_TREE_ACL_BYTES {
-        return Err(bad_request(format!(
-            "`acl` has {bytes} bytes, and {MAX_TREE_ACL_BYTES} are allowed for a subtree; remove some entries"
-        )));
+        return Err(AclRefusal::SubtreeAclTooLarge {
+            size: saturating_u32(bytes),
+            max_size: saturating_u32(MAX_TREE_ACL_BYTES),
+        }
+        .into());
     }
 
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, path)?;
     if root.descendants() >= SetAcl::MAX_ZNODES as u64 {
-        let detail = format!(
-            "`{path}` has more than {} znodes; replace the ACLs of smaller subtrees",
-            SetAcl::MAX_ZNODES
-        );
-        return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
+        return Err(AclRefusal::TooManyAcls { path: path.into() }.into());
     }
 
     let znodes: Vec<_> = state.tree.subtree(path).collect();
@@ -180,20 +173,15 @@ pub(super) fn restore(
                 draft.steps.extend(part.steps);
                 draft.identities.extend(part.identities);
             }
-            Err(refusal) => {
-                draft.excluded.push(ExcludedZnode {
-                    path: path.clone(),
-                    code: refusal.code,
-                    detail: refusal.to_string(),
-                });
-            }
+            Err(refusal) => draft.excluded.push(ExcludedZnode {
+                path: path.clone(),
+                refusal,
+            }),
         }
     }
 
     match draft.excluded.first() {
-        Some(ExcludedZnode { code, detail, .. }) if draft.steps.is_empty() => {
-            Err(Refusal::new(*code, detail.clone()))
-        }
+        Some(excluded) if draft.steps.is_empty() => Err(excluded.refusal.clone()),
         _ => Ok(draft),
     }
 }
@@ -203,10 +191,10 @@ fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
     for entry in acl {
         check_entry(entry)?;
         if !known.insert((&entry.scheme, &entry.id)) {
-            return Err(bad_request(format!(
-                "the ACL has two entries for {}; combine them",
-                name(entry)
-            )));
+            return Err(AclRefusal::DuplicateGrantee {
+                grantee: grantee(entry),
+            }
+            .into());
         }
     }
 
@@ -214,9 +202,7 @@ fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
         return Ok(());
     }
 
-    Err(not_allowed(
-        "this would lock everyone out: without an entry with the permission ADMIN, nobody can change the ACL again",
-    ))
+    Err(AclRefusal::NoAdminEntry.into())
 }
 
 fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
@@ -226,50 +212,40 @@ fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
         permissions,
     } = entry;
     if !(1..=31).contains(permissions) {
-        return Err(bad_request(format!(
-            "the `permissions` of {} must be a sum of 1 read, 2 write, 4 create, 8 delete and 16 admin",
-            name(entry)
-        )));
+        return Err(AclRefusal::BadAclPermissions {
+            grantee: grantee(entry),
+        }
+        .into());
     }
 
     let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let expected = match scheme.as_str() {
-        "world" if id != "anyone" => "the id of the scheme `world` must be `anyone`",
-        "ip" if !is_ip_range(id) => {
-            "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`"
-        }
+    let refusal = match scheme.as_str() {
+        "world" if id != "anyone" => AclRefusal::BadWorldId,
+        "ip" if !is_ip_range(id) => AclRefusal::BadIpId,
         "digest" => return check_digest(entry),
-        "auth" => "the scheme `auth` would stand for the console itself; name the user instead",
-        "" | "super" | "password" => {
-            "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own"
-        }
-        scheme if !scheme.chars().all(is_word) => {
-            "the scheme may contain only letters, digits, `-`, `_` and `.`"
-        }
-        _ if id.is_empty() || id.chars().any(char::is_control) => {
-            "the id must be a text without control characters"
-        }
+        "auth" => AclRefusal::AuthScheme,
+        "" | "super" | "password" => AclRefusal::UnusableScheme,
+        scheme if !scheme.chars().all(is_word) => AclRefusal::BadSchemeName,
+        _ if id.is_empty() || id.chars().any(char::is_control) => AclRefusal::BadAclId,
         _ => return Ok(()),
     };
-    Err(bad_request(expected))
+
+    Err(refusal.into())
 }
 
 /// Refuses hashes that ZooKeeper has redacted, and passwords that were sent instead of a hash.
 fn check_digest(entry: &AclEntry) -> Result<(), Refusal> {
     let (user, hash) = entry.id.split_once(':').unwrap_or_default();
     if !user.is_empty() && matches!(hash, "x" | "…") {
-        let detail = format!(
-            "the password hash of {} is hidden, so it cannot be written back; enter the password again",
-            name(entry)
-        );
-        return Err(Refusal::new(RefusalCode::NoAuth, detail));
+        return Err(AclRefusal::HashWithheld {
+            grantee: grantee(entry),
+        }
+        .into());
     }
 
     let is_base64 = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '=');
     if user.is_empty() || hash.len() < MIN_HASH_LENGTH || !hash.chars().all(is_base64) {
-        return Err(bad_request(
-            "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`",
-        ));
+        return Err(AclRefusal::BadDigestId.into());
     }
 
     Ok(())
@@ -306,11 +282,6 @@ fn effects(acl: &[AclEntry]) -> Vec<Effect> {
 }
 
 /// Without the hash of a password.
-fn name(entry: &AclEntry) -> String {
-    let id = if entry.scheme == "digest" {
-        entry.id.split(':').next().unwrap_or_default()
-    } else {
-        &entry.id
-    };
-    format!("`{}:{id}`", entry.scheme)
+fn grantee(entry: &AclEntry) -> Verbatim {
+    AclGrant::from(entry).grantee
 }

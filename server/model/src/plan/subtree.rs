@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use zooscope_protocol::action::refusal::{Reason, ZnodeRefusal};
 use zooscope_protocol::action::{
-    Confirmation, DirectoryKind, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt,
-    Protection, SavedContent, SubtreeChange, Warning,
+    Confirmation, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt, Protection,
+    SavedContent, SubtreeChange, Warning,
 };
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Refusal, RefusalCode, SessionId, Step, Target, ZnodePath};
+use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 
 use super::protection::{LockOrQueue, check_change};
 use super::restore::enclosing_lock;
-use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
+use super::{Draft, current_znode, expected_znode, identity_guards, watchers_effect};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -50,11 +51,10 @@ impl TreeLimit {
 /// Deletes a znode that has no children.
 pub(super) fn delete(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     if current_znode(state, target)?.child_count() > 0 {
-        let detail = format!(
-            "`{}` has children; use `delete_tree` to delete them too",
-            target.path
-        );
-        return Err(Refusal::new(RefusalCode::NotEmpty, detail));
+        return Err(ZnodeRefusal::HasChildren {
+            path: FactPath::from(&target.path),
+        }
+        .into());
     }
 
     draft(
@@ -69,14 +69,17 @@ pub(super) fn delete(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 
 pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     let draft = draft(state, target, TreeLimit::TRANSACTION);
-    draft.map_err(|refusal| match refusal.code {
-        RefusalCode::DataTooLarge => Refusal::new(
-            RefusalCode::UseBulk,
-            format!(
-                "{}. A bulk job can delete it in several transactions",
-                refusal.to_string()
-            ),
-        ),
+    draft.map_err(|refusal| match refusal.reason().cloned() {
+        Some(Reason::Znode(ZnodeRefusal::SubtreeTooLarge {
+            path,
+            max_znodes,
+            max_size,
+        })) => ZnodeRefusal::SubtreeNeedsJob {
+            path,
+            max_znodes,
+            max_size,
+        }
+        .into(),
         _ => refusal,
     })
 }
@@ -137,18 +140,14 @@ pub fn deletable_tree<'a>(
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, &target.path)?;
 
-    let too_large = || {
-        let znodes = limit.znodes;
-        let kib = limit.bytes / 1024;
-        let detail = format!(
-            "`{}` has more than {znodes} znodes or {kib} KiB of data",
-            target.path
-        );
-        Refusal::new(RefusalCode::DataTooLarge, detail)
+    let too_large = || ZnodeRefusal::SubtreeTooLarge {
+        path: FactPath::from(&target.path),
+        max_znodes: saturating_u32(limit.znodes),
+        max_size: limit.bytes as u64,
     };
 
     if root.descendants() >= limit.znodes as u64 {
-        return Err(too_large());
+        return Err(too_large().into());
     }
 
     let znodes: Vec<_> = state.tree.subtree(&target.path).collect();
@@ -157,12 +156,10 @@ pub fn deletable_tree<'a>(
         .map(|(_, znode)| usize::try_from(znode.stat().data_length).unwrap_or(0))
         .sum();
     if bytes > limit.bytes {
-        return Err(too_large());
+        return Err(too_large().into());
     }
     if let Some((path, _)) = znodes.iter().find(|(_, znode)| !znode.readable()) {
-        let detail =
-            format!("the console has no READ permission for `{path}`, so it could not restore it");
-        return Err(Refusal::new(RefusalCode::NoAuth, detail));
+        return Err(ZnodeRefusal::DescendantUnreadable { path: path.into() }.into());
     }
 
     warnings.extend(check_unused(state, &znodes)?);
@@ -216,20 +213,12 @@ fn check_unused(
             continue;
         }
 
-        let kind = lock_or_queue.kind();
+        let directory = lock_or_queue.directory(path);
         if lock_or_queue.is_certain() {
-            let in_use = match kind {
-                DirectoryKind::Queue => format!("an item of the queue `{path}` is being processed"),
-                _ => format!("the lock `{path}` is held"),
-            };
-            return Err(not_allowed(format!(
-                "{in_use}; wait until its client is done, or stop the client"
-            )));
+            return Err(ZnodeRefusal::RecipeInUse { directory }.into());
         }
 
-        likely.push(Protection::ContainsLikelyInUse {
-            directory: lock_or_queue.directory(path),
-        });
+        likely.push(Protection::ContainsLikelyInUse { directory });
     }
 
     Ok(protection_warnings(likely))

@@ -2,16 +2,16 @@
 
 use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
+use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{
     Create, CreateMode, Effect, Guard, SavedContent, SetData, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::{Refusal, Step, ZnodePath};
 
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{
-    Draft, bad_request, current_znode, data_size, expected_znode, identity_guards, not_allowed,
-    target, watchers_effect,
+    Draft, current_znode, data_size, expected_znode, identity_guards, target, watchers_effect,
 };
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -27,10 +27,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
 
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
-        return Err(Refusal::new(
-            RefusalCode::SameData,
-            format!("`{path}` already has this data"),
-        ));
+        return Err(ZnodeRefusal::DataUnchanged { path: path.into() }.into());
     }
 
     if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
@@ -74,18 +71,15 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     check_reserved(path)?;
     check_size(&data.0)?;
     if path.depth() > Tree::MAX_DEPTH {
-        return Err(not_allowed(format!(
-            "the console does not show znodes below level {}",
-            Tree::MAX_DEPTH
-        )));
+        return Err(ZnodeRefusal::PathTooDeep {
+            max_depth: saturating_u32(Tree::MAX_DEPTH),
+        }
+        .into());
     }
 
     let is_sequential = *mode == CreateMode::Sequential;
     if !is_sequential && state.tree.get(path).is_some() {
-        return Err(Refusal::new(
-            RefusalCode::Exists,
-            format!("`{path}` already exists"),
-        ));
+        return Err(ZnodeRefusal::PathExists { path: path.into() }.into());
     }
 
     let missing = state.tree.missing_ancestors(path);
@@ -95,10 +89,11 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         .get(&parent)
         .and_then(|parent| parent.stat().owner())
     {
-        let detail = format!(
-            "`{parent}` is an ephemeral znode of session {session}, which cannot have children"
-        );
-        return Err(not_allowed(detail));
+        return Err(ZnodeRefusal::EphemeralParent {
+            parent: parent.into(),
+            session,
+        }
+        .into());
     }
 
     let mut warnings = check_new_child(state, &parent)?;
@@ -151,10 +146,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
 fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
     match mode {
         CreateMode::Ttl(millis) if !(1..=CreateMode::MAX_TTL_MS).contains(&millis) => {
-            Err(bad_request(format!(
-                "`ttl` must be 1 to {} milliseconds",
-                CreateMode::MAX_TTL_MS
-            )))
+            Err(ZnodeRefusal::BadTtl.into())
         }
         _ => Ok(()),
     }
@@ -165,12 +157,10 @@ fn check_size(data: &[u8]) -> Result<(), Refusal> {
         return Ok(());
     }
 
-    let detail = format!(
-        "the data has {} bytes, but at most {} are allowed",
-        data.len(),
-        SetData::MAX_DATA
-    );
-    Err(Refusal::new(RefusalCode::DataTooLarge, detail))
+    Err(ZnodeRefusal::NewDataTooLarge {
+        size: saturating_u32(data.len()),
+    }
+    .into())
 }
 
 /// Whether data is a JSON object or array. The rest of truncated data is not checked.

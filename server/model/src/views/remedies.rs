@@ -1,11 +1,11 @@
 //! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
 
-use zooscope_protocol::action::Warning;
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
-use zooscope_protocol::{Action, Member, Plan, RefusalCode, ZnodePath};
+use zooscope_protocol::action::refusal::LockRefusal;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
+use zooscope_protocol::{Action, Member, Refusal, Target, ZnodePath};
 
-use crate::plan::{cures, plan};
+use crate::plan::{assess, cures};
 use crate::revision::Revision;
 
 /// The remedies for the first holders of a lock, sorted by path, and the cures for the lock itself.
@@ -23,71 +23,51 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         .collect();
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
 
-    let cures = cures(revision.full(), path).into_iter();
-    let cures = cures.map(|(target, blockage)| {
-        remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| {
-            Statement::from(Warning::Cure { blockage }).to_string()
-        })
-    });
+    let cure = |(target, blockage)| {
+        let advice = assess(revision.full(), &Action::Cure(Target::clone(&target)))
+            .map(|_| Advice::Cure { blockage });
+        remedy(RemedyKind::Cure, advice, target)
+    };
+    let cures = cures(revision.full(), path).into_iter().map(cure);
+
     (remedies, cures.collect())
 }
 
 fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
-    let remedies = vec![
-        remedy(
-            revision,
-            RemedyKind::Revoke,
-            &Action::Revoke(holder.into()),
-            |plan| {
-                join_sentences(
-                    plan.effects
-                        .iter()
-                        .take(1)
-                        .map(ToString::to_string)
-                        .chain(plan.warnings.iter().map(ToString::to_string)),
-                )
-            },
-        ),
-        stop_client(revision, holder),
-        remedy(
-            revision,
-            RemedyKind::Release,
-            &Action::Release(holder.into()),
-            |plan| join_sentences(plan.warnings.iter().take(1).map(ToString::to_string)),
-        ),
-    ];
+    let revoke = assess(revision.full(), &Action::Revoke(holder.into()))
+        .map(|warnings| Advice::AskToRelease { warnings });
+    let release = assess(revision.full(), &Action::Release(holder.into())).map(|mut warnings| {
+        // The first warning is about the old holder.
+        warnings.truncate(1);
+        Advice::ForceRelease { warnings }
+    });
 
     HolderRemedies {
         path: holder.path.clone(),
-        remedies,
+        remedies: vec![
+            remedy(RemedyKind::Revoke, revoke, holder.into()),
+            stop_client(revision, holder),
+            remedy(RemedyKind::Release, release, holder.into()),
+        ],
     }
 }
 
-fn remedy(
-    revision: &Revision,
-    kind: RemedyKind,
-    action: &Action,
-    why: impl FnOnce(&Plan) -> String,
-) -> Remedy {
-    match plan(revision.full(), "", action) {
-        Ok(plan) => Remedy::offered(kind, why(&plan), action.target().cloned()),
-        Err(refusal) => Remedy::refused(kind, refusal.to_string(), refusal.code),
+fn remedy(kind: RemedyKind, advice: Result<Advice, Refusal>, target: Target) -> Remedy {
+    match advice {
+        Ok(advice) => Remedy::offered(kind, advice, Some(target)),
+        Err(refusal) => Remedy::refused(kind, refusal),
     }
-}
-
-fn join_sentences(sentences: impl Iterator<Item = String>) -> String {
-    sentences.collect::<Vec<_>>().join(" ")
 }
 
 /// Includes the client's address and the number of its ephemeral znodes.
 fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let Some(session) = holder.session else {
-        let why = if holder.has_stat() {
-            "the znode is persistent, so it remains when its client ends. Its data may show who created it"
+        let refusal = if holder.has_stat() {
+            LockRefusal::HolderIsPersistent
         } else {
-            "its client is unknown: the console has no READ permission for the znode, and no server has named its owner in `dump`"
+            LockRefusal::HolderSessionUnknown
         };
-        return Remedy::refused(RemedyKind::Stop, why, RefusalCode::NotAllowed);
+        return Remedy::refused(RemedyKind::Stop, refusal.into());
     };
 
     let info = revision.session_report.clients.get(&session);
@@ -99,36 +79,23 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         .and_then(|info| info.expires)
         .filter(|_| is_disconnected);
 
-    let timeout = info.and_then(|info| info.timeout_ms).map_or_else(
-        || "its timeout".to_owned(),
-        |ms| format!("its timeout of {} s", f64::from(ms) / 1_000.0),
-    );
+    let timeout_ms = info.and_then(|info| info.timeout_ms);
     let ephemerals = revision.ephemeral_count(session);
-    let others = match ephemerals.saturating_sub(1) {
-        0 => String::new(),
-        1 => " 1 other ephemeral znode is deleted with the session.".to_owned(),
-        others => format!(" {others} other ephemeral znodes are deleted with the session."),
-    };
+    let other_ephemerals = ephemerals.saturating_sub(1);
     let why = if is_disconnected {
-        let when = if expires.is_some() {
-            "by itself".to_owned()
-        } else {
-            format!("within {timeout}")
-        };
-
-        format!(
-            "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client gets \
-             the lock. Waiting may be enough.{others}"
-        )
+        Advice::AwaitExpiry {
+            session,
+            expiry_known: expires.is_some(),
+            timeout_ms,
+            other_ephemerals,
+        }
     } else {
-        let address = match &client {
-            Some(client) => format!("The client of session {session} connects from {client}."),
-            None => format!("No server reports the address of the client of session {session}."),
-        };
-        format!(
-            "{address} The lock is only certain to be free after the process has ended: at once if it exits normally, within {timeout} if it is \
-             killed.{others}"
-        )
+        Advice::StopClient {
+            session,
+            address: client.as_deref().map(Verbatim::new),
+            timeout_ms,
+            other_ephemerals,
+        }
     };
 
     Remedy {

@@ -62,7 +62,11 @@ fn only_listening_holders_are_asked_to_release() {
     // No server reported its watches.
     let revoke = remedy(&revision, path, RemedyKind::Revoke);
     assert!(
-        revoke.offered && revoke.why.contains("do not report their watches"),
+        revoke.offered
+            && revoke
+                .why
+                .to_string()
+                .contains("do not report their watches"),
         "{revoke:?}"
     );
 
@@ -81,7 +85,7 @@ fn only_listening_holders_are_asked_to_release() {
     let listening = watched_by(&[own, 7]);
     let revoke = remedy(&listening, path, RemedyKind::Revoke);
     assert!(
-        revoke.offered && !revoke.why.contains("cannot tell"),
+        revoke.offered && !revoke.why.to_string().contains("cannot tell"),
         "{revoke:?}"
     );
 
@@ -107,7 +111,7 @@ fn only_listening_holders_are_asked_to_release() {
         (refused.offered, refused.code, refused.target),
         (false, Some(RefusalCode::NotAllowed), None)
     );
-    assert_contains(&refused.why, "does not watch its own znode");
+    assert_contains(&refused.why.to_string(), "does not watch its own znode");
 
     // Without the reports of all servers after the lock was acquired, the holder may listen.
     let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
@@ -175,7 +179,8 @@ fn only_curator_mutexes_can_be_revoked() {
         &latch,
         RemedyKind::Revoke,
     )
-    .why;
+    .why
+    .to_string();
     assert!(why.contains("would then never lead"), "{why}");
 }
 
@@ -188,7 +193,7 @@ fn stop_remedy_shows_client_and_ephemerals() {
     let now = zk.revision();
     let stop = remedy(&now, &at("/l"), RemedyKind::Stop);
     assert!(
-        stop.offered && stop.why.contains("No server reports"),
+        stop.offered && stop.why.to_string().contains("No server reports"),
         "{}",
         stop.why
     );
@@ -215,8 +220,8 @@ fn stop_remedy_shows_client_and_ephemerals() {
         stop.expires, None,
         "the session of a connected client does not expire"
     );
-    assert_contains(&stop.why, "10.2.0.7:51234");
-    assert_contains(&stop.why, "4 s");
+    assert_contains(&stop.why.to_string(), "10.2.0.7:51234");
+    assert_contains(&stop.why.to_string(), "4 s");
 
     let lost = ClientInfo {
         client: None,
@@ -230,7 +235,7 @@ fn stop_remedy_shows_client_and_ephemerals() {
         RemedyKind::Stop,
     );
     assert_eq!(stop.expires, lost.expires);
-    assert_contains(&stop.why, "Waiting may be enough");
+    assert_contains(&stop.why.to_string(), "Waiting may be enough");
 
     let revision = fixture("kazoo-2.11-lock-nonephemeral");
     let stop = remedy(&revision, &first_lock(&revision).path, RemedyKind::Stop);
@@ -431,7 +436,7 @@ fn likely_and_system_locks_have_no_remedies() {
                 || lock.kind == LockKind::Group;
             for remedy in remedies.iter().flat_map(|holder| &holder.remedies) {
                 assert!(
-                    remedy.why.ends_with('.') || !remedy.offered,
+                    remedy.why.to_string().ends_with('.') || !remedy.offered,
                     "{file}: {}",
                     remedy.why
                 );
@@ -511,7 +516,7 @@ fn evict_releases_all_locks_of_session() {
     };
 
     assert_eq!(
-        (excluded.path.as_str(), excluded.code),
+        (excluded.path.as_str(), excluded.refusal.code),
         ("/a/six/lock-0000000001", RefusalCode::NotAllowed)
     );
     assert!(codes(&planned.warnings).contains(&"left_alone"));

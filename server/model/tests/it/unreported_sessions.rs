@@ -187,6 +187,7 @@ fn old_report_does_not_prove_a_disconnect() {
         assert_eq!(
             remedy(&now, &at("/l"), RemedyKind::Stop)
                 .why
+                .to_string()
                 .contains("no connection"),
             is_found
         );

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, CreateMode, RefusalCode, Target};
+use super::{Action, CreateMode, Refusal, Target};
 use crate::fact::Statement;
 use crate::{AclEntry, Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
@@ -53,10 +53,8 @@ pub struct Plan {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExcludedZnode {
     pub path: ZnodePath,
-    /// The reason, for programs.
-    pub code: RefusalCode,
-    /// The reason, for people.
-    pub detail: String,
+    #[serde(flatten)]
+    pub refusal: Refusal,
 }
 
 /// One ZooKeeper operation of a plan.

@@ -38,28 +38,38 @@ macro_rules! reasons {
 }
 
 mod access;
+mod acl;
+mod batch;
 mod code;
+mod dead_letter;
 mod execution;
+mod item;
+mod lock;
 mod origin;
-mod plan;
 mod read;
 mod request;
 mod restore;
 mod sign_in;
 mod stream;
 mod transaction;
+mod znode;
 
 pub use access::{AccessRefusal, AccessRefusalKind};
+pub use acl::{AclRefusal, AclRefusalKind};
+pub use batch::{BatchRefusal, BatchRefusalKind};
 pub use code::RefusalCode;
+pub use dead_letter::{DeadLetterRefusal, DeadLetterRefusalKind};
 pub use execution::{ExecutionRefusal, ExecutionRefusalKind};
+pub use item::{ItemRefusal, ItemRefusalKind};
+pub use lock::{LockRefusal, LockRefusalKind, RefusedZnode};
 pub use origin::{OriginRefusal, OriginRefusalKind};
-pub use plan::{PlanRefusal, PlanRefusalKind};
 pub use read::{ReadRefusal, ReadRefusalKind};
 pub use request::{RequestRefusal, RequestRefusalKind};
 pub use restore::{RestoreRefusal, RestoreRefusalKind};
 pub use sign_in::{SignInRefusal, SignInRefusalKind};
 pub use stream::{StreamRefusal, StreamRefusalKind};
 pub use transaction::{TransactionRefusal, TransactionRefusalKind};
+pub use znode::{TargetChange, ZnodeRefusal, ZnodeRefusalKind};
 
 /// Declares [`Reason`], with one variant for each group of reasons.
 macro_rules! reason_groups {
@@ -102,7 +112,12 @@ macro_rules! reason_groups {
 }
 
 reason_groups!(
-    Plan(PlanRefusal),
+    Lock(LockRefusal),
+    Item(ItemRefusal),
+    DeadLetter(DeadLetterRefusal),
+    Znode(ZnodeRefusal),
+    Acl(AclRefusal),
+    Batch(BatchRefusal),
     Request(RequestRefusal),
     Stream(StreamRefusal),
     Read(ReadRefusal),

@@ -1,12 +1,17 @@
 //! Refusals. Each is a clause in lower case without a full stop, so that it can follow a colon.
 
 mod access;
+mod acl;
+mod batch;
+mod dead_letter;
 mod execution;
+mod item;
+mod lock;
 mod origin;
-mod plan;
 mod read;
 mod request;
 mod restore;
 mod sign_in;
 mod stream;
 mod transaction;
+mod znode;

@@ -8,6 +8,7 @@ use crate::fact::{Client, Excerpt, Fact, FactPath, Statement};
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
+mod advice;
 mod audit;
 mod effect;
 mod event;

@@ -41,6 +41,10 @@ pub struct Client {
 pub struct Verbatim(String);
 
 impl FactPath {
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.0.is_none()
+    }
+
     pub(super) fn text(&self) -> &str {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::as_str)
     }

@@ -125,19 +125,15 @@ impl ActionContext {
                 }
                 // Hidden items are not even mentioned.
                 Err(_) if !visibility.can_see(&path) => {}
-                Err(refusal) => refused.push(ExcludedZnode {
-                    path,
-                    code: refusal.code,
-                    detail: refusal.to_string(),
-                }),
+                Err(refusal) => refused.push(ExcludedZnode { path, refusal }),
             }
         }
 
         let Some(scope) = scope else {
             return Err(match refused.first() {
-                Some(ExcludedZnode { path, code, detail }) => Refusal::new(
-                    *code,
-                    format!("all items were refused; the first, `{path}`: {detail}"),
+                Some(ExcludedZnode { path, refusal }) => Refusal::new(
+                    refusal.code,
+                    format!("all items were refused; the first, `{path}`: {refusal}"),
                 ),
                 None => Refusal::new(
                     RefusalCode::BadRequest,

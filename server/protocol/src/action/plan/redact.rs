@@ -1,6 +1,6 @@
 //! Removes hidden paths and masked data from plans.
 
-use super::{ExpectedZnode, Plan};
+use super::{ExcludedZnode, ExpectedZnode, Plan};
 use crate::bulk::BulkPlan;
 use crate::redact::{Reader, Redact};
 
@@ -25,7 +25,7 @@ impl Redact for Plan {
         warnings.redact(reader);
         effects.redact(reader);
         identities.redact(reader);
-        excluded.retain(|znode| reader.can_see(&znode.path));
+        redact_excluded(excluded, reader);
     }
 }
 
@@ -33,11 +33,19 @@ impl Redact for BulkPlan {
     fn redact(&mut self, reader: &dyn Reader) {
         self.warnings.redact(reader);
         self.effects.redact(reader);
+        redact_excluded(&mut self.refused, reader);
     }
 }
 
 impl Redact for ExpectedZnode {
     fn redact(&mut self, reader: &dyn Reader) {
         self.identity.take_if(|_| !reader.can_see_data(&self.path));
+    }
+}
+
+fn redact_excluded(excluded: &mut Vec<ExcludedZnode>, reader: &dyn Reader) {
+    excluded.retain(|znode| reader.can_see(&znode.path));
+    for znode in excluded {
+        znode.refusal.redact(reader);
     }
 }

@@ -1,8 +1,320 @@
-use super::{assert_sentences, path};
-use crate::action::refusal::PlanRefusal;
+use super::refusal::assert_refusals;
+use super::warning::{directory, from_recipe};
+use super::{client, excerpt, path, session, znode};
+use crate::action::refusal::{
+    AclRefusal, BatchRefusal, DeadLetterRefusal, ItemRefusal, LockRefusal, RefusedZnode,
+    TargetChange, ZnodeRefusal,
+};
+use crate::action::{DirectoryKind, ExcludedZnode};
+use crate::fact::Verbatim;
 
 #[test]
-fn refusals_of_plans() {
-    let examples = vec![PlanRefusal::NotItem { path: path("jobs") }];
-    assert_sentences("plan_refusals", examples);
+fn lock_refusals() {
+    let examples = vec![
+        LockRefusal::NotContender {
+            path: path("locks/pay/note"),
+        },
+        LockRefusal::IsRecipeDirectory,
+        LockRefusal::IsClaim,
+        LockRefusal::IsBarrierSignal,
+        LockRefusal::IsInInnerLock,
+        LockRefusal::IsPendingLease {
+            reaction: from_recipe(),
+        },
+        LockRefusal::IsGroupMember {
+            reaction: from_recipe(),
+        },
+        LockRefusal::IsWaiter {
+            reaction: from_recipe(),
+        },
+        LockRefusal::ReactionUnknown {
+            reaction: from_recipe(),
+        },
+        LockRefusal::HolderHasChildren,
+        LockRefusal::LeaseEnded {
+            end: excerpt(),
+        },
+        LockRefusal::BlockingChild {
+            child: path("locks/pay/note"),
+        },
+        LockRefusal::UnknownBlockingChild,
+        LockRefusal::HolderWaits {
+            client: client(),
+            recipe: Verbatim::new("kazoo.Lock"),
+            lock: path("locks/pay"),
+        },
+        LockRefusal::LikelyLock {
+            lock: path("locks/pay"),
+        },
+        LockRefusal::NoParentToPin,
+        LockRefusal::NotRevocable {
+            description: from_recipe(),
+        },
+        LockRefusal::HolderHasData,
+        LockRefusal::HolderNotListening,
+        LockRefusal::NoCure,
+        LockRefusal::HolderIsPersistent,
+        LockRefusal::HolderSessionUnknown,
+        LockRefusal::SessionHoldsNothing { session: session() },
+        LockRefusal::NothingReleasable {
+            session: session(),
+            first: refused(),
+            more: 0,
+        },
+        LockRefusal::NothingReleasable {
+            session: session(),
+            first: refused(),
+            more: 2,
+        },
+        LockRefusal::TooManyLocks {
+            session: session(),
+            count: 1001,
+            first: path("locks/pay/lock-0000000007"),
+        },
+    ];
+    assert_refusals("lock_refusals", examples);
+}
+
+#[test]
+fn item_refusals() {
+    let examples = vec![
+        ItemRefusal::NotItem {
+            path: path("config"),
+        },
+        ItemRefusal::NotQueue {
+            path: path("config"),
+        },
+        ItemRefusal::LikelyQueue {
+            queue: path("jobs"),
+        },
+        ItemRefusal::ItemHasChildren,
+        ItemRefusal::ItemTooLarge,
+        ItemRefusal::ItemTaken {
+            claim: path("jobs/taken/entry-3"),
+            session: Some(session()),
+        },
+        ItemRefusal::ItemTaken {
+            claim: path("jobs/taken/entry-3"),
+            session: None,
+        },
+        ItemRefusal::ItemAway,
+        ItemRefusal::NoSequenceGroup,
+        ItemRefusal::QueueWithoutClaims,
+        ItemRefusal::ItemNotTaken,
+        ItemRefusal::ConsumerUnknown,
+        ItemRefusal::ConsumerAlive {
+            session: session(),
+            certain: true,
+        },
+        ItemRefusal::ConsumerAlive {
+            session: session(),
+            certain: false,
+        },
+        ItemRefusal::HeadWithOptions,
+        ItemRefusal::AlreadyFirst,
+        ItemRefusal::NoLowerNumber {
+            first: path("jobs/entry-0000000000"),
+        },
+        ItemRefusal::NoEarlierTime {
+            first: path("jobs/entry-0000000000"),
+        },
+        ItemRefusal::HeadNameExists {
+            path: path("jobs/entry-0000000000"),
+        },
+        ItemRefusal::QueueWithoutIds,
+        ItemRefusal::QueueWithoutPriorities,
+        ItemRefusal::QueueWithoutTimes,
+        ItemRefusal::ItemFormatUnknown,
+        ItemRefusal::PriorityFormatUnknown,
+        ItemRefusal::BadKazooPriority,
+        ItemRefusal::BadDueTime,
+        ItemRefusal::NewItemTooLarge,
+        ItemRefusal::BadItemId,
+        ItemRefusal::ItemIdMissing,
+        ItemRefusal::BadItemName,
+    ];
+    assert_refusals("item_refusals", examples);
+}
+
+#[test]
+fn dead_letter_refusals() {
+    let examples = vec![
+        DeadLetterRefusal::IsDeadLetter,
+        DeadLetterRefusal::DeadLetterExists {
+            path: path("jobs-dead-letter/letter-1"),
+        },
+        DeadLetterRefusal::DeadLettersReserved {
+            directory: path("dead"),
+        },
+        DeadLetterRefusal::DeadLettersInRecipe { path: path("jobs") },
+        DeadLetterRefusal::ForeignDeadLetter,
+        DeadLetterRefusal::OriginUnreadable,
+        DeadLetterRefusal::OriginInconsistent,
+        DeadLetterRefusal::OriginDeleted {
+            directory: path("jobs"),
+        },
+        DeadLetterRefusal::OriginReplaced {
+            queue: path("jobs"),
+        },
+    ];
+    assert_refusals("dead_letter_refusals", examples);
+}
+
+#[test]
+fn znode_refusals() {
+    let examples = vec![
+        ZnodeRefusal::TargetDeleted {
+            path: path("config"),
+        },
+        ZnodeRefusal::TargetChanged {
+            path: path("config"),
+            change: TargetChange::Recreated,
+        },
+        ZnodeRefusal::TargetChanged {
+            path: path("config"),
+            change: TargetChange::Owner,
+        },
+        ZnodeRefusal::TargetChanged {
+            path: path("config"),
+            change: TargetChange::Data,
+        },
+        ZnodeRefusal::TargetUnreadable {
+            path: path("config"),
+        },
+        ZnodeRefusal::ReservedByZookeeper {
+            path: path("config"),
+        },
+        ZnodeRefusal::ReservedByConsole {
+            path: path("config"),
+        },
+        ZnodeRefusal::ProtectedRecipe {
+            description: from_recipe(),
+        },
+        ZnodeRefusal::MemberOfRecipe {
+            path: path("locks/pay/a"),
+            owner: directory(DirectoryKind::Lock),
+        },
+        ZnodeRefusal::MemberOfRecipe {
+            path: path("workers/a"),
+            owner: directory(DirectoryKind::Group),
+        },
+        ZnodeRefusal::MemberOfRecipe {
+            path: path("jobs/a"),
+            owner: directory(DirectoryKind::Queue),
+        },
+        ZnodeRefusal::ChildOfRecipe {
+            owner: directory(DirectoryKind::Lock),
+        },
+        ZnodeRefusal::ChildOfRecipe {
+            owner: directory(DirectoryKind::Queue),
+        },
+        ZnodeRefusal::RecipeInUse {
+            directory: directory(DirectoryKind::Lock),
+        },
+        ZnodeRefusal::RecipeInUse {
+            directory: directory(DirectoryKind::Queue),
+        },
+        ZnodeRefusal::HasChildren {
+            path: path("config"),
+        },
+        ZnodeRefusal::SubtreeTooLarge {
+            path: path("config"),
+            max_znodes: 100_000,
+            max_size: 256 << 20,
+        },
+        ZnodeRefusal::SubtreeNeedsJob {
+            path: path("config"),
+            max_znodes: 1_000,
+            max_size: 512 << 10,
+        },
+        ZnodeRefusal::DescendantUnreadable {
+            path: path("config/db"),
+        },
+        ZnodeRefusal::DataUnchanged {
+            path: path("config"),
+        },
+        ZnodeRefusal::NewDataTooLarge { size: 2_000_000 },
+        ZnodeRefusal::PathTooDeep { max_depth: 64 },
+        ZnodeRefusal::PathExists {
+            path: path("config"),
+        },
+        ZnodeRefusal::EphemeralParent {
+            parent: path("workers/a"),
+            session: session(),
+        },
+        ZnodeRefusal::BadTtl,
+        ZnodeRefusal::NoSavedZnodes,
+        ZnodeRefusal::EditedAgain {
+            path: path("config"),
+        },
+        ZnodeRefusal::NameReused {
+            path: path("config"),
+        },
+        ZnodeRefusal::ParentDeleted {
+            parent: path("config"),
+        },
+        ZnodeRefusal::WasInsideLock {
+            lock: path("locks/pay"),
+        },
+    ];
+    assert_refusals("znode_refusals", examples);
+}
+
+#[test]
+fn acl_refusals() {
+    let examples = vec![
+        AclRefusal::NegativeAclVersion,
+        AclRefusal::AclTargetDeleted {
+            path: path("config"),
+        },
+        AclRefusal::SubtreeAclTooLarge {
+            size: 5_000,
+            max_size: 4_096,
+        },
+        AclRefusal::TooManyAcls {
+            path: path("config"),
+        },
+        AclRefusal::DuplicateGrantee {
+            grantee: Verbatim::new("digest:ana"),
+        },
+        AclRefusal::NoAdminEntry,
+        AclRefusal::BadAclPermissions {
+            grantee: Verbatim::new("digest:ana"),
+        },
+        AclRefusal::BadWorldId,
+        AclRefusal::BadIpId,
+        AclRefusal::BadDigestId,
+        AclRefusal::BadAclId,
+        AclRefusal::AuthScheme,
+        AclRefusal::UnusableScheme,
+        AclRefusal::BadSchemeName,
+        AclRefusal::HashWithheld {
+            grantee: Verbatim::new("digest:ana"),
+        },
+    ];
+    assert_refusals("acl_refusals", examples);
+}
+
+#[test]
+fn batch_refusals() {
+    let examples = vec![
+        BatchRefusal::EmptyBatch,
+        BatchRefusal::BatchTooLong,
+        BatchRefusal::MixedBatch,
+        BatchRefusal::BatchRepeatsZnode,
+        BatchRefusal::BatchToHead,
+        BatchRefusal::NotBatchable,
+        BatchRefusal::NotSubtreeBatch,
+    ];
+    assert_refusals("batch_refusals", examples);
+}
+
+fn refused() -> RefusedZnode {
+    RefusedZnode::from(&ExcludedZnode {
+        path: znode("locks/pay/lock-0000000007"),
+        refusal: LockRefusal::LikelyLock {
+            lock: path("locks/pay"),
+        }
+        .into(),
+    })
 }

@@ -1,0 +1,79 @@
+//! Why the model cannot plan an action on a lock or a session.
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::ExcludedZnode;
+use crate::fact::{Client, Excerpt, FactPath, Verbatim};
+use crate::redact::{Reader, Redact};
+use crate::{Refusal, RefusalCode, SessionId};
+
+reasons!(
+    #[code(LockRefusalKind)]
+    /// Why a lock cannot be released, revoked or cured.
+    pub enum LockRefusal {
+        NotContender { path: FactPath } => NoLock,
+        IsRecipeDirectory => NotAllowed,
+        /// The znode is a consumer's claim on an item.
+        IsClaim => NoLock,
+        /// The znode opens a double barrier.
+        IsBarrierSignal => NotAllowed,
+        IsInInnerLock => NotAllowed,
+        /// Each `reaction` is from the recipe, and says what a waiter does if its znode is deleted.
+        IsPendingLease { reaction: Verbatim } => NotHolder,
+        IsGroupMember { reaction: Verbatim } => NotAllowed,
+        IsWaiter { reaction: Verbatim } => NotHolder,
+        ReactionUnknown { reaction: Verbatim } => NotAllowed,
+        HolderHasChildren => NotAllowed,
+        /// `end` is the time in the holder's data.
+        LeaseEnded { end: Excerpt } => NotAllowed,
+        BlockingChild { child: FactPath } => NotAllowed,
+        UnknownBlockingChild => NotAllowed,
+        /// The watches contradict the detected recipe.
+        HolderWaits { client: Client, recipe: Verbatim, lock: FactPath } => HolderWaits,
+        LikelyLock { lock: FactPath } => NotAllowed,
+        NoParentToPin => NotAllowed,
+        /// `description` is from the recipe.
+        NotRevocable { description: Verbatim } => NotAllowed,
+        /// Curator writes no data for a revocable lock.
+        HolderHasData => NotAllowed,
+        HolderNotListening => NotAllowed,
+        NoCure => NotAllowed,
+        /// Stopping the client would not release the lock.
+        HolderIsPersistent => NotAllowed,
+        HolderSessionUnknown => NotAllowed,
+        SessionHoldsNothing { session: SessionId } => NotHolder,
+        /// Each of the session's locks was refused.
+        NothingReleasable { session: SessionId, first: RefusedZnode, more: u32 } => first.code,
+        TooManyLocks { session: SessionId, count: u32, first: FactPath } => DataTooLarge,
+    }
+);
+
+/// A znode, and why it was refused.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RefusedZnode {
+    pub path: FactPath,
+    pub code: RefusalCode,
+    /// `null` if the znode is hidden from the reader, because the reason describes it.
+    pub refusal: Option<Refusal>,
+}
+
+impl From<&ExcludedZnode> for RefusedZnode {
+    fn from(excluded: &ExcludedZnode) -> Self {
+        Self {
+            path: FactPath::from(&excluded.path),
+            code: excluded.refusal.code,
+            refusal: Some(excluded.refusal.clone()),
+        }
+    }
+}
+
+impl Redact for RefusedZnode {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.path.redact(reader);
+        if self.path.is_hidden() {
+            self.refusal = None;
+        }
+        self.refusal.redact(reader);
+    }
+}

@@ -1,0 +1,83 @@
+//! The remedies for a lock.
+
+use super::Wording;
+use super::values::Verbatim;
+use crate::SessionId;
+use crate::action::{Effect, Warning};
+use crate::remedy::Advice;
+
+impl Wording for Advice {
+    fn sentence(&self) -> String {
+        match self {
+            Self::AskToRelease { warnings } => join(Some(Effect::Asked), warnings),
+            Self::StopClient {
+                session,
+                address,
+                timeout_ms,
+                other_ephemerals,
+            } => {
+                stop_client(*session, address.as_ref(), *timeout_ms)
+                    + &also_deleted(*other_ephemerals)
+            }
+            Self::AwaitExpiry {
+                session,
+                expiry_known,
+                timeout_ms,
+                other_ephemerals,
+            } => {
+                await_expiry(*session, *expiry_known, *timeout_ms)
+                    + &also_deleted(*other_ephemerals)
+            }
+            Self::ForceRelease { warnings } => join(None, warnings),
+            Self::Cure { blockage } => blockage.sentence(),
+            Self::Unavailable { refusal } => refusal.to_string(),
+        }
+    }
+}
+
+fn join(effect: Option<Effect>, warnings: &[Warning]) -> String {
+    let mut sentences: Vec<String> = effect.iter().map(Effect::sentence).collect();
+    sentences.extend(warnings.iter().map(Warning::sentence));
+    sentences.join(" ")
+}
+
+fn stop_client(session: SessionId, address: Option<&Verbatim>, timeout_ms: Option<u32>) -> String {
+    let client = match address.map(Verbatim::text) {
+        Some(address) => format!("The client of session {session} connects from {address}."),
+        None => format!("No server reports the address of the client of session {session}."),
+    };
+
+    format!(
+        "{client} The lock is only certain to be free after the process has ended: at once if it exits normally, {} if it is \
+         killed.",
+        within_timeout(timeout_ms)
+    )
+}
+
+fn await_expiry(session: SessionId, is_expiry_known: bool, timeout_ms: Option<u32>) -> String {
+    let when = if is_expiry_known {
+        "by itself".to_owned()
+    } else {
+        within_timeout(timeout_ms)
+    };
+
+    format!(
+        "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client \
+         gets the lock. Waiting may be enough."
+    )
+}
+
+fn within_timeout(timeout_ms: Option<u32>) -> String {
+    match timeout_ms {
+        Some(millis) => format!("within its timeout of {} s", f64::from(millis) / 1_000.0),
+        None => "within its timeout".to_owned(),
+    }
+}
+
+fn also_deleted(other_ephemerals: u32) -> String {
+    match other_ephemerals {
+        0 => String::new(),
+        1 => " 1 other ephemeral znode is deleted with the session.".to_owned(),
+        count => format!(" {count} other ephemeral znodes are deleted with the session."),
+    }
+}

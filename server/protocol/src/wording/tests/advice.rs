@@ -1,0 +1,53 @@
+use super::warning::from_recipe;
+use super::{assert_sentences, path, session};
+use crate::LockKind;
+use crate::action::refusal::LockRefusal;
+use crate::action::{Blockage, MissingWatches, Warning};
+use crate::fact::Verbatim;
+use crate::remedy::Advice;
+
+#[test]
+fn remedies() {
+    let stop = |address, timeout_ms, other_ephemerals| Advice::StopClient {
+        session: session(),
+        address,
+        timeout_ms,
+        other_ephemerals,
+    };
+    let wait = |expiry_known, other_ephemerals| Advice::AwaitExpiry {
+        session: session(),
+        expiry_known,
+        timeout_ms: Some(4_500),
+        other_ephemerals,
+    };
+
+    let examples = vec![
+        Advice::AskToRelease {
+            warnings: Vec::new(),
+        },
+        Advice::AskToRelease {
+            warnings: vec![Warning::ListenerUnknown {
+                missing: MissingWatches::NoReport,
+            }],
+        },
+        stop(Some(Verbatim::new("10.2.0.7:51234")), Some(4_000), 0),
+        stop(None, None, 1),
+        wait(true, 2),
+        wait(false, 0),
+        Advice::ForceRelease {
+            warnings: vec![Warning::OldHolderNotTold {
+                kind: LockKind::ReadWrite,
+                reaction: from_recipe(),
+            }],
+        },
+        Advice::Cure {
+            blockage: Blockage::WedgedSemaphore {
+                lease: path("slots/leases/lease-0000000004"),
+            },
+        },
+        Advice::Unavailable {
+            refusal: LockRefusal::HolderIsPersistent.into(),
+        },
+    ];
+    assert_sentences("remedies", examples);
+}
