@@ -9,17 +9,20 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
-use super::items::TakenPolicy;
-use super::{Draft, draft, set_acl, subtree};
+use super::draft::Draft;
+use super::{set_acl, subtree};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
-pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
+pub(super) fn batch(
+    actions: &[Action],
+    plan: impl Fn(&Action) -> Result<Draft, Refusal>,
+) -> Result<Draft, Refusal> {
     if actions.len() > Batch::MAX_ACTIONS {
         return Err(BatchRefusal::BatchTooLong.into());
     }
     actions.iter().try_for_each(check_action)?;
-    combine(actions, |action| draft(state, action, TakenPolicy::Refuse))
+    combine(actions, plan)
 }
 
 /// Plans one batch of a subtree that `deletable_tree` or `acl_tree` has checked. A batch sets ACLs, or deletes children before their

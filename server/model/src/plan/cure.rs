@@ -12,8 +12,9 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::{Client, FactPath};
 use zooscope_protocol::{Refusal, Target, ZnodePath};
 
+use super::checks::{check_unprotected, current_znode, target};
+use super::draft::Draft;
 use super::holder::LockMember;
-use super::{Draft, check_unprotected, current_znode, target};
 use crate::state::ClusterState;
 
 struct LockCure {

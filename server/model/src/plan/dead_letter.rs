@@ -6,9 +6,10 @@ use zooscope_protocol::action::{DeadLetter, Effect, TailPosition, Warning};
 use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::{DeadLetterOrigin, QueueKind, Refusal, Step, Target, ZnodePath};
 
+use super::checks::expected_znode;
+use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::protection::check_reserved;
-use super::{Draft, expected_znode};
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::state::ClusterState;
 use crate::tree::Znode;

@@ -3,9 +3,11 @@
 use zooscope_protocol::action::{Effect, SavedContent};
 use zooscope_protocol::{Refusal, RefusalCode, Step, Target};
 
+use super::checks::expected_znode;
 use super::dead_letter::origin_znode;
+use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy};
-use super::{Draft, expected_znode, subtree};
+use super::subtree;
 use crate::state::ClusterState;
 
 pub(super) fn delete(

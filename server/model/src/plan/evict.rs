@@ -9,7 +9,7 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{MemberState, Refusal, SessionId, Step, ZnodePath};
 
-use super::Draft;
+use super::draft::Draft;
 use super::holder::LockMember;
 use super::release::{lock_effects, warnings};
 use crate::saturating_u32;

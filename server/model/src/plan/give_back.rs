@@ -12,9 +12,10 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Refusal, SessionId, Step};
 
+use super::checks::{expected_znode, identity_guards};
+use super::draft::Draft;
 use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
-use super::{Draft, expected_znode, identity_guards};
 use crate::state::ClusterState;
 
 pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {

@@ -13,7 +13,8 @@ use zooscope_protocol::{
     Action, Confidence, LockKind, Member, MemberState, Refusal, Step, Target, Timestamp, ZnodePath,
 };
 
-use super::{Draft, check_readable, check_unprotected, expected_znode, identity_guards};
+use super::checks::{check_readable, check_unprotected, expected_znode, identity_guards};
+use super::draft::Draft;
 use crate::directory_findings::{BlockingChild, blocking_child};
 use crate::members::INNER_LOCK_SUFFIX;
 use crate::recipes::{DetectedLock, IdentityPin, outer_directory};

@@ -4,7 +4,8 @@ use zooscope_protocol::action::refusal::{DeadLetterRefusal, ItemRefusal};
 use zooscope_protocol::action::{Confirmation, Effect, Guard, Prompt, Warning};
 use zooscope_protocol::{Confidence, Item, QueueKind, Refusal, Step, Target, ZnodePath};
 
-use super::{Draft, check_unprotected, current_znode, expected_znode, identity_guards};
+use super::checks::{check_unprotected, current_znode, expected_znode, identity_guards};
+use super::draft::Draft;
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;

@@ -73,6 +73,14 @@ pub(super) fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
     }
 }
 
+/// The lock at this directory or its parent. Deleted children of such a directory are never restored.
+pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+    [Some(directory.clone()), directory.parent()]
+        .into_iter()
+        .flatten()
+        .find(|path| state.lock(path).is_some())
+}
+
 fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     let mut child = None;
     for directory in successors(Some(znode.clone()), ZnodePath::parent) {

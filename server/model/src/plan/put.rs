@@ -5,8 +5,9 @@ use zooscope_protocol::action::{Confirmation, CreateMode, Effect, Guard, Prompt,
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, Step};
 
+use super::draft::Draft;
+use super::item_name;
 use super::items::check_allowed;
-use super::{Draft, item_name};
 use crate::members::MemberKind;
 use crate::saturating_u32;
 use crate::state::ClusterState;

@@ -4,9 +4,10 @@ use zooscope_protocol::action::{Effect, IrreversibleChange, NamedLock, Warning};
 use zooscope_protocol::fact::{Client, Verbatim};
 use zooscope_protocol::{LockKind, LockMode, Member, Refusal, Target};
 
+use super::checks::current_znode;
 use super::cure::cure_first;
+use super::draft::Draft;
 use super::holder::LockMember;
-use super::{Draft, current_znode};
 use crate::recipes::{DetectedLock, OldHolder};
 use crate::saturating_u32;
 use crate::state::ClusterState;

@@ -8,7 +8,7 @@ use zooscope_protocol::action::{Due, Effect, Guard, QueueEnd, Requeue, TailPosit
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{QueueKind, Refusal, Step};
 
-use super::Draft;
+use super::draft::Draft;
 use super::item_name::{self, NewName};
 use super::items::{QueuedItem, TakenPolicy};
 use crate::saturating_u32;

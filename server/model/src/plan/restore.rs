@@ -4,17 +4,35 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
-use zooscope_protocol::action::{Effect, Guard, Protection, Warning};
+use zooscope_protocol::action::{Effect, ExcludedZnode, Guard, Protection, SetAcl, Warning};
 use zooscope_protocol::fact::{FactPath, Verbatim};
-use zooscope_protocol::{Action, Confidence, Plan, QueueKind, Refusal, Stat, Step, ZnodePath};
+use zooscope_protocol::{
+    AclEntry, Action, Confidence, Plan, QueueKind, Refusal, Stat, Step, Target, ZnodePath, Zxid,
+};
 
+use super::checks::data_size;
+use super::draft::Draft;
 use super::items::queue_with_items;
-use super::protection::check_change;
+use super::protection::{check_change, enclosing_lock};
+use super::set_acl::{access_warning, effects, set_acl_part};
 use super::znodes::replace_data;
-use super::{Draft, SavedZnode, data_size, set_acl};
 use crate::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::state::ClusterState;
+
+/// The metadata of a znode before an action changed it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SavedZnode {
+    pub path: ZnodePath,
+    pub czxid: Zxid,
+    pub version: i32,
+    /// The hash of its data, in hexadecimal.
+    pub sha256: String,
+    /// The length of its data.
+    pub size: u32,
+    pub acl_version: i32,
+    pub acl: Vec<AclEntry>,
+}
 
 /// How an action is undone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +76,7 @@ pub fn plan_restore(
     let first = saved.first().ok_or(ZnodeRefusal::NoSavedZnodes)?;
     let draft = match restoration {
         Restoration::SetData => set_data(state, first),
-        Restoration::SetAcl => set_acl::restore(state, first, &saved),
+        Restoration::SetAcl => set_acls(state, first, &saved),
         Restoration::Recreate => recreate(state, first, &saved),
     };
     Ok(draft?.finish(cluster, action))
@@ -91,6 +109,68 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
         effects: vec![effect],
         ..replace_data(path, znode, sha256.clone(), *size)
     })
+}
+
+/// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
+/// other systems do not prevent this.
+fn set_acls(
+    state: &ClusterState,
+    first: &SavedZnode,
+    saved: &[&SavedZnode],
+) -> Result<Draft, Refusal> {
+    let mut draft = Draft {
+        guards: vec![Guard::SameAcls],
+        warnings: saved
+            .iter()
+            .find_map(|znode| access_warning(&znode.acl))
+            .into_iter()
+            .collect(),
+        effects: match saved {
+            [znode] => effects(&znode.acl),
+            znodes => vec![Effect::AclsRestored {
+                count: saturating_u32(znodes.len()),
+            }],
+        },
+        ..Draft::for_znode(&first.path)
+    };
+
+    for SavedZnode {
+        path,
+        czxid,
+        version,
+        acl_version,
+        acl,
+        ..
+    } in saved
+    {
+        let target = Target {
+            path: path.clone(),
+            czxid: *czxid,
+            version: *version,
+            session: None,
+        };
+        let action = SetAcl {
+            target,
+            acl_version: acl_version.wrapping_add(1),
+            acl: acl.clone(),
+        };
+
+        match set_acl_part(state, &action) {
+            Ok(part) => {
+                draft.steps.extend(part.steps);
+                draft.identities.extend(part.identities);
+            }
+            Err(refusal) => draft.excluded.push(ExcludedZnode {
+                path: path.clone(),
+                refusal,
+            }),
+        }
+    }
+
+    match draft.excluded.first() {
+        Some(excluded) if draft.steps.is_empty() => Err(excluded.refusal.clone()),
+        _ => Ok(draft),
+    }
 }
 
 fn recreate(
@@ -159,14 +239,6 @@ fn queue_of_deleted<'a>(
         return Err(ZnodeRefusal::WasInsideLock { lock: path.into() }.into());
     }
     Ok(queue_with_items(state, directory))
-}
-
-/// The lock at this directory or its parent. Deleted children of such a directory are never restored.
-pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
-    [Some(directory.clone()), directory.parent()]
-        .into_iter()
-        .flatten()
-        .find(|path| state.lock(path).is_some())
 }
 
 fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<Warning> {

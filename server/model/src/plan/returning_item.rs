@@ -5,8 +5,8 @@ use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{DeadLetter, Requeue};
 use zooscope_protocol::{Action, Refusal, Target};
 
+use super::checks::target;
 use super::items::queue_with_items;
-use super::target;
 use crate::state::ClusterState;
 
 pub(super) struct FollowedAction {

@@ -8,8 +8,9 @@ use zooscope_protocol::action::{Effect, MissingWatches, Warning};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Member, Refusal, Step, Target};
 
+use super::checks::current_znode;
+use super::draft::Draft;
 use super::holder::LockMember;
-use super::{Draft, current_znode};
 use crate::state::ClusterState;
 
 pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {

@@ -5,14 +5,15 @@ use std::net::IpAddr;
 
 use zooscope_protocol::action::refusal::AclRefusal;
 use zooscope_protocol::action::{
-    AclGrant, Effect, ExcludedZnode, Guard, SavedContent, SetAcl, SubtreeChange, Warning,
+    AclGrant, Effect, Guard, SavedContent, SetAcl, SubtreeChange, Warning,
 };
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Refusal, Step, Target};
 
+use super::checks::{current_znode, expected_znode, identity_guards};
+use super::draft::Draft;
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
-use super::{Draft, SavedZnode, current_znode, expected_znode, identity_guards};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -124,68 +125,6 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     })
 }
 
-/// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
-/// other systems do not prevent this.
-pub(super) fn restore(
-    state: &ClusterState,
-    first: &SavedZnode,
-    saved: &[&SavedZnode],
-) -> Result<Draft, Refusal> {
-    let mut draft = Draft {
-        guards: vec![Guard::SameAcls],
-        warnings: saved
-            .iter()
-            .find_map(|znode| access_warning(&znode.acl))
-            .into_iter()
-            .collect(),
-        effects: match saved {
-            [znode] => effects(&znode.acl),
-            znodes => vec![Effect::AclsRestored {
-                count: saturating_u32(znodes.len()),
-            }],
-        },
-        ..Draft::for_znode(&first.path)
-    };
-
-    for SavedZnode {
-        path,
-        czxid,
-        version,
-        acl_version,
-        acl,
-        ..
-    } in saved
-    {
-        let target = Target {
-            path: path.clone(),
-            czxid: *czxid,
-            version: *version,
-            session: None,
-        };
-        let action = SetAcl {
-            target,
-            acl_version: acl_version.wrapping_add(1),
-            acl: acl.clone(),
-        };
-
-        match set_acl_part(state, &action) {
-            Ok(part) => {
-                draft.steps.extend(part.steps);
-                draft.identities.extend(part.identities);
-            }
-            Err(refusal) => draft.excluded.push(ExcludedZnode {
-                path: path.clone(),
-                refusal,
-            }),
-        }
-    }
-
-    match draft.excluded.first() {
-        Some(excluded) if draft.steps.is_empty() => Err(excluded.refusal.clone()),
-        _ => Ok(draft),
-    }
-}
-
 fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
     let mut known = BTreeSet::new();
     for entry in acl {
@@ -262,7 +201,7 @@ fn is_ip_range(id: &str) -> bool {
     bits.is_none_or(|bits| bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits))
 }
 
-fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
+pub(super) fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
     let keeps_access = READ | ADMIN;
     let is_safe = acl
         .iter()
@@ -271,7 +210,7 @@ fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
     (!is_safe).then_some(Warning::ConsoleAccess)
 }
 
-fn effects(acl: &[AclEntry]) -> Vec<Effect> {
+pub(super) fn effects(acl: &[AclEntry]) -> Vec<Effect> {
     let entries = acl.iter().map(AclGrant::from).collect();
     vec![
         Effect::NewAcl { entries },

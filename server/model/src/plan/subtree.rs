@@ -10,9 +10,10 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::{FactPath, Verbatim};
 use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 
-use super::protection::{LockOrQueue, check_change};
-use super::restore::enclosing_lock;
-use super::{Draft, current_znode, expected_znode, identity_guards, watchers_effect};
+use super::protection::{LockOrQueue, check_change, enclosing_lock};
+
+use super::checks::{current_znode, expected_znode, identity_guards, watchers_effect};
+use super::draft::Draft;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;

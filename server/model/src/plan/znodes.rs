@@ -9,10 +9,11 @@ use zooscope_protocol::action::{
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Refusal, Step, ZnodePath};
 
-use super::protection::{check_change, check_new_child, check_reserved};
-use super::{
-    Draft, current_znode, data_size, expected_znode, identity_guards, target, watchers_effect,
+use super::checks::{
+    current_znode, data_size, expected_znode, identity_guards, target, watchers_effect,
 };
+use super::draft::Draft;
+use super::protection::{check_change, check_new_child, check_reserved};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};

@@ -1,0 +1,122 @@
+//! The checks, guards and effects that the plans of different actions share.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::action::refusal::{TargetChange, ZnodeRefusal};
+use zooscope_protocol::action::{Effect, ExpectedZnode, Guard};
+use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::{Refusal, SessionId, Target, ZnodePath};
+
+use crate::recipes::DetectedRecipe;
+use crate::saturating_u32;
+use crate::state::ClusterState;
+use crate::tree::Znode;
+
+/// Fails if the target has changed since the operator saw it.
+pub(super) fn current_znode<'a>(
+    state: &'a ClusterState,
+    target: &Target,
+) -> Result<&'a Znode, Refusal> {
+    let path = FactPath::from(&target.path);
+    let Some(znode) = state.tree.get(&target.path) else {
+        return Err(ZnodeRefusal::TargetDeleted { path }.into());
+    };
+    check_readable(&target.path, znode)?;
+
+    let stat = znode.stat();
+    let change = if stat.czxid != target.czxid {
+        TargetChange::Recreated
+    } else if stat.owner() != target.session {
+        TargetChange::Owner
+    } else if stat.version != target.version {
+        TargetChange::Data
+    } else {
+        return Ok(znode);
+    };
+
+    Err(ZnodeRefusal::TargetChanged { path, change }.into())
+}
+
+/// The executor reads each znode to verify that it is still the planned one.
+pub(super) fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
+    if znode.readable() {
+        return Ok(());
+    }
+    Err(ZnodeRefusal::TargetUnreadable { path: path.into() }.into())
+}
+
+/// Refuses a recipe that forbids actions.
+pub(super) fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> {
+    match recipe.protection.map(Verbatim::new) {
+        Some(description) => Err(ZnodeRefusal::ProtectedRecipe { description }.into()),
+        None => Ok(()),
+    }
+}
+
+/// The current znode at a path, as a target.
+pub(crate) fn target(path: ZnodePath, znode: &Znode) -> Target {
+    let stat = znode.stat();
+    Target {
+        path,
+        czxid: stat.czxid,
+        version: stat.version,
+        session: stat.owner(),
+    }
+}
+
+pub(super) fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
+    let Target {
+        path,
+        czxid,
+        version,
+        session,
+    } = target(path.clone(), znode);
+
+    ExpectedZnode {
+        path,
+        czxid,
+        version,
+        session,
+        created: znode.stat().ctime,
+        identity: None,
+    }
+}
+
+/// The guards of every plan for one znode.
+pub(super) fn identity_guards(target: &Target) -> Vec<Guard> {
+    vec![
+        Guard::SameCzxid {
+            czxid: target.czxid,
+        },
+        Guard::SameOwner {
+            session: target.session,
+        },
+        Guard::SameVersion {
+            version: target.version,
+        },
+    ]
+}
+
+/// The sessions that are notified of a change, as far as the servers have reported their watches.
+pub(super) fn watchers_effect(
+    state: &ClusterState,
+    is_changed: impl Fn(&ZnodePath) -> bool,
+) -> Option<Effect> {
+    let reported = state
+        .session_report
+        .watches
+        .values()
+        .flat_map(|watches| &watches.by_path);
+    let watchers: BTreeSet<&SessionId> = reported
+        .filter(|(path, _)| is_changed(path))
+        .flat_map(|(_, sessions)| sessions)
+        .collect();
+
+    let count = saturating_u32(watchers.len());
+    (count > 0).then_some(Effect::Watchers { count })
+}
+
+/// In bytes.
+pub(super) fn data_size(znode: &Znode) -> u32 {
+    u32::try_from(znode.stat().data_length).unwrap_or(0)
+}

@@ -1,0 +1,124 @@
+//! A plan while it is made, and its digest.
+
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+use zooscope_protocol::action::{
+    Confirmation, Effect, ExcludedZnode, ExpectedZnode, Guard, GuardCode, Prompt, Warning,
+};
+use zooscope_protocol::fact::{Fact as _, Statement};
+use zooscope_protocol::{Action, Plan, Step, ZnodePath};
+
+/// A plan without its digest. The digest covers the serialized fields.
+#[derive(Serialize)]
+pub(super) struct Draft {
+    pub(super) scope: ZnodePath,
+    pub(super) steps: Vec<Step>,
+    pub(super) guards: Vec<Guard>,
+    #[serde(skip)]
+    pub(super) warnings: Vec<Warning>,
+    #[serde(skip)]
+    pub(super) effects: Vec<Effect>,
+    #[serde(skip)]
+    pub(super) confirm: Confirmation,
+    pub(super) identities: Vec<ExpectedZnode>,
+    #[serde(skip)]
+    pub(super) excluded: Vec<ExcludedZnode>,
+}
+
+#[derive(Serialize)]
+struct DigestInput<'a> {
+    cluster: &'a str,
+    action: &'a Action,
+    #[serde(flatten)]
+    draft: &'a Draft,
+}
+
+/// The input of the digest if the action follows an item. It does not contain the item's current znode, which may change before the
+/// execution.
+#[derive(Serialize)]
+struct ItemDigestInput<'a> {
+    cluster: &'a str,
+    action: &'a Action,
+    scope: &'a ZnodePath,
+    guards: Vec<GuardCode>,
+}
+
+impl Draft {
+    pub(super) fn new(scope: ZnodePath, confirm: Confirmation) -> Self {
+        Self {
+            scope,
+            steps: Vec::new(),
+            guards: Vec::new(),
+            warnings: Vec::new(),
+            effects: Vec::new(),
+            confirm,
+            identities: Vec::new(),
+            excluded: Vec::new(),
+        }
+    }
+
+    /// A draft that is confirmed with the name of its scope.
+    pub(super) fn for_znode(path: &ZnodePath) -> Self {
+        Self::new(
+            path.clone(),
+            Confirmation::by_name(Prompt::ZnodeName, path.name()),
+        )
+    }
+
+    pub(super) fn finish_following(self, cluster: &str, action: &Action) -> Plan {
+        let guards = self.guards.iter().map(Guard::code).collect();
+        let digest = digest(&ItemDigestInput {
+            cluster,
+            action,
+            scope: &self.scope,
+            guards,
+        });
+
+        // The name to type must stay the same while the item gets new znodes.
+        let name = action.path().map_or("", ZnodePath::name);
+        let confirm = Confirmation::by_name(Prompt::ItemName, name);
+        Plan {
+            digest,
+            confirm,
+            ..self.finish(cluster, action)
+        }
+    }
+
+    pub(super) fn finish(self, cluster: &str, action: &Action) -> Plan {
+        let digest = digest(&DigestInput {
+            cluster,
+            action,
+            draft: &self,
+        });
+        let Self {
+            scope,
+            steps,
+            guards,
+            warnings,
+            effects,
+            confirm,
+            identities,
+            excluded,
+        } = self;
+
+        Plan {
+            digest,
+            action: action.clone(),
+            scope,
+            steps,
+            guards: Statement::all(guards),
+            warnings: Statement::all(warnings),
+            effects: Statement::all(effects),
+            confirm,
+            identities,
+            excluded,
+        }
+    }
+}
+
+fn digest(input: &impl Serialize) -> String {
+    // Serialising these types cannot fail.
+    hex::encode(Sha256::digest(
+        serde_json::to_vec(input).unwrap_or_default(),
+    ))
+}
