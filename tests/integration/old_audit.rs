@@ -8,7 +8,7 @@ use harness::zookeeper::{self, options};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::api::{
-    AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase,
+    AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::{Action, Outcome, Plan};
 
@@ -172,4 +172,26 @@ async fn new_fields_cannot_be_added_to_old_entries() {
     let (code, output) = verify_log(&folder).await;
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("entry 10"), "{output}");
+}
+
+#[tokio::test]
+async fn restricted_user_gets_no_old_details() {
+    let fixture = start_with_old_log().await;
+    let console = &fixture.console;
+    let search = "/audit?q=another+czxid";
+    let found: AuditPage = console.get_json(search).await;
+    assert_eq!(found.items.len(), 1);
+
+    let rules = "[[policy]]\npath = '/app/**'\ndeny = { admin = ['data'] }\n";
+    console.add_rules(rules).await;
+
+    let found: AuditPage = console.get_json(search).await;
+    assert_eq!(found.items, []);
+    let refused = action(console, "too late").await.lines.pop().unwrap();
+    let detail = refused.detail.unwrap().to_string();
+    assert!(detail.starts_with("Details are omitted"), "{detail}");
+
+    // This detail is a fact.
+    let concluded = action(console, "before a crash").await.lines.pop().unwrap();
+    assert_eq!(concluded.detail, Some(AuditDetail::OutcomeLikely.into()));
 }
