@@ -1,4 +1,4 @@
-//! Actions on the items of Curator's queues.
+//! Item actions on Curator queues.
 
 use std::time::Duration;
 

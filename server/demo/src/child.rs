@@ -19,11 +19,18 @@ pub struct Child {
 }
 
 impl Child {
+    /// Starts the command in a new process group.
+    ///
+    /// # Errors
+    /// If the command or its watchdog (`sh`) cannot be started.
     pub fn spawn(command: &mut Command) -> io::Result<Self> {
         Self::spawn_with_watchdog(command, None)
     }
 
     /// Also removes the child's directory if the owner is killed. Otherwise the owner removes it.
+    ///
+    /// # Errors
+    /// Those of [`Self::spawn`].
     pub fn spawn_in(command: &mut Command, directory: &Path) -> io::Result<Self> {
         Self::spawn_with_watchdog(command, Some(directory))
     }
@@ -54,6 +61,7 @@ impl Child {
         Ok(child)
     }
 
+    /// The process id, which is also the id of its process group.
     pub fn id(&self) -> u32 {
         self.process.id()
     }
@@ -64,6 +72,9 @@ impl Child {
     }
 
     /// `None` while it runs.
+    ///
+    /// # Errors
+    /// If the operating system cannot report the status.
     pub fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
         let status = self.process.try_wait()?;
         if status.is_some() {
@@ -80,10 +91,15 @@ impl Child {
     }
 
     /// Suspends the process group: sockets stay open, nothing answers.
+    ///
+    /// # Errors
+    /// If the signal cannot be sent, for example because the group is gone.
     pub fn pause(&self) -> io::Result<()> {
         self.signal(Signal::STOP)
     }
 
+    /// # Errors
+    /// Those of [`Self::pause`].
     pub fn resume(&self) -> io::Result<()> {
         self.signal(Signal::CONT)
     }

@@ -34,11 +34,17 @@ pub struct ClientEvent {
 }
 
 impl ClientLog {
+    /// # Errors
+    /// If the file descriptor cannot be duplicated.
     pub fn to_stdout() -> std::io::Result<Self> {
         let stdout = std::io::stdout().as_fd().try_clone_to_owned()?;
         Ok(Self(Arc::new(stdout.into())))
     }
 
+    /// Truncates an existing file.
+    ///
+    /// # Errors
+    /// If the file cannot be created.
     pub fn to_file(path: &Path) -> std::io::Result<Self> {
         Ok(Self(Arc::new(File::create(path)?)))
     }

@@ -108,7 +108,7 @@ pub(crate) fn start(clients: &Clients) {
 }
 
 async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
-    // Created here, so that the directory remains when nobody uses the lock.
+    // Created here, so that the directory remains while the lock is idle.
     client.create_directory(turns.path).await?;
     loop {
         take_turn(&client, turns).await?;

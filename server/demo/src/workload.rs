@@ -70,6 +70,7 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// Runs without the kazoo clients if they cannot be started: see [`Self::missing_kazoo`].
     pub async fn start(options: Options) -> Self {
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();

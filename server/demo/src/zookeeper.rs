@@ -28,6 +28,7 @@ pub struct Options {
     pub admin_server: bool,
     /// Default: a free one.
     pub admin_port: Option<u16>,
+    /// The maximum size of the Java heap.
     pub heap_mib: u32,
     /// More flags for Java. They override the default ones.
     pub java: Vec<String>,
@@ -100,6 +101,9 @@ pub struct PrivateZooKeeper {
 
 impl PrivateZooKeeper {
     /// Waits until the server serves.
+    ///
+    /// # Errors
+    /// If Java or ZooKeeper is not installed, the data directory cannot be written, or the server exits or times out during its start.
     pub async fn start(options: Options) -> Result<Self, Error> {
         let class_path = find_class_path(options.home.as_deref(), options.admin_server)?;
         let mut attempt = 1;
@@ -152,6 +156,7 @@ impl PrivateZooKeeper {
         self.port
     }
 
+    /// `None` unless [`Options::admin_server`] is set.
     pub fn admin_port(&self) -> Option<u16> {
         self.admin_port
     }
@@ -191,21 +196,32 @@ impl PrivateZooKeeper {
     }
 
     /// Kills a running server, starts it on the same port with the same data, and waits until it serves.
+    ///
+    /// # Errors
+    /// If the server cannot be started, or exits or times out during its start.
     pub async fn restart(&mut self) -> Result<(), Error> {
         self.kill9();
         self.run().await
     }
 
     /// Suspends the process: connections stay open, nothing answers.
+    ///
+    /// # Errors
+    /// If the server is not running.
     pub fn pause(&self) -> io::Result<()> {
         self.child.as_ref().ok_or_else(not_running)?.pause()
     }
 
+    /// # Errors
+    /// If the server is not running.
     pub fn resume(&self) -> io::Result<()> {
         self.child.as_ref().ok_or_else(not_running)?.resume()
     }
 
     /// Sends a four-letter word such as `srvr` and returns the answer.
+    ///
+    /// # Errors
+    /// If the connection fails, or the exchange takes more than 5 seconds.
     pub async fn four_letter_word(&self, word: &str) -> io::Result<String> {
         let exchange = async {
             let mut stream = TcpStream::connect((self.options.address, self.port)).await?;

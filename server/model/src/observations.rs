@@ -309,7 +309,7 @@ fn stalled_lease(
     }
 
     let leases = directory.tree.get(&first.path.parent()?)?.stat();
-    // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
+    // No lease is created after the pending one, so a later change among the leases was a deletion.
     (leases.pzxid > first.czxid).then_some(StalledLease {
         lease: first.path,
         czxid: first.czxid,

@@ -43,11 +43,18 @@ pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
 use draft::Draft;
 use items::TakenPolicy;
 
+/// Reads only `state`: nothing is sent to ZooKeeper.
+///
+/// # Errors
+/// If the target is missing, protected or has changed, or the action is invalid or does not apply to its recipe.
 pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(cluster, action))
 }
 
 /// Plans an action that follows a returning item to its znode at execution time.
+///
+/// # Errors
+/// Those of [`plan`], except that a returning item is not refused for being taken.
 pub fn plan_following(
     state: &ClusterState,
     cluster: &str,

@@ -203,6 +203,8 @@ impl SearchQuery {
     const MAX_TEXTS: usize = 10;
     const MAX_REGEX_BYTES: usize = 1024 * 1024;
 
+    /// # Errors
+    /// At the first invalid term, with its position in characters.
     pub fn parse(text: &str) -> Result<Self, SearchQueryError> {
         let mut query = Self::default();
         let mut rest = text.trim_start();

@@ -34,6 +34,7 @@ pub struct LockWatches {
 }
 
 impl SessionReport {
+    /// `None` if no server has reported an address for the session.
     pub fn client_address(&self, session: SessionId) -> Option<&str> {
         self.clients.get(&session)?.client.as_deref()
     }

@@ -20,6 +20,7 @@ use crate::session_report::SessionReport;
 use crate::tree::Tree;
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
+/// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
     pub id: RevisionId,

@@ -114,6 +114,7 @@ impl Znode {
         &self.record.data
     }
 
+    /// See [`Record::readable`].
     pub fn readable(&self) -> bool {
         self.record.readable
     }
@@ -165,6 +166,7 @@ impl Znode {
         self.child_map().len()
     }
 
+    /// The number of znodes below it, at any depth. Constant time.
     pub fn descendants(&self) -> u64 {
         self.below.as_ref().map_or(0, |below| below.znodes)
     }

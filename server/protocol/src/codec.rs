@@ -121,6 +121,8 @@ impl Codec {
         }
     }
 
+    /// # Errors
+    /// If the message is malformed, has trailing bytes, or is of the wrong kind: postcard needs binary, JSON needs text.
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
@@ -141,7 +143,10 @@ impl Codec {
         }
     }
 
-    /// Decodes a frame from a client. Long ones are rejected first.
+    /// Decodes a frame from a client.
+    ///
+    /// # Errors
+    /// If it is longer than [`Self::MAX_CLIENT_BYTES`], and those of [`Self::decode`].
     pub fn decode_client<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         let length = match message {
             Message::Text(text) => text.len(),

@@ -137,7 +137,8 @@ impl Delta {
 }
 
 impl Content {
-    /// Applies a delta. If it belongs to another kind of view, the content stays as it is.
+    /// # Errors
+    /// If the delta belongs to another kind of view. The content then stays as it is.
     pub fn apply(&mut self, delta: Delta) -> Result<(), DeltaMismatch> {
         match (self, delta) {
             (content, Delta::Replace(after)) => *content = after,

@@ -40,6 +40,7 @@ pub struct RecordingGap {
 }
 
 impl RecordingGap {
+    /// Includes `since`, excludes `until`.
     pub fn contains(&self, at: Timestamp) -> bool {
         self.since <= at && self.until.is_none_or(|until| at < until)
     }

@@ -270,7 +270,7 @@ impl Lock {
 
     /// The ascending sort key. Locks with equal keys are sorted by path.
     pub fn sort_key(&self, sort: LockSort) -> [i64; 3] {
-        // A lock that nobody holds or waits for comes last.
+        // Idle locks come last.
         let since = |time: Option<Timestamp>| time.map_or(i64::MAX, |time| time.0);
         let held = since(self.held_since);
         let waiting = since(self.waiting_since);

@@ -33,6 +33,8 @@ impl ZnodePath {
         Self(Arc::from("/"))
     }
 
+    /// # Errors
+    /// If ZooKeeper would reject the path, or it is longer than [`Self::MAX_BYTES`].
     pub fn parse(text: &str) -> Result<Self, PathError> {
         if text.len() > Self::MAX_BYTES {
             return Err(PathError::TooLong);
@@ -48,6 +50,9 @@ impl ZnodePath {
     }
 
     /// The path of the child with this name.
+    ///
+    /// # Errors
+    /// If `name` is not exactly one valid segment, or the path would be longer than [`Self::MAX_BYTES`].
     pub fn child(&self, name: &str) -> Result<Self, PathError> {
         if name.contains('/') {
             return Err(PathError::EmptySegment);
@@ -101,6 +106,7 @@ impl ZnodePath {
         self.0.split('/').filter(|segment| !segment.is_empty())
     }
 
+    /// The number of segments: 0 for the root.
     pub fn depth(&self) -> usize {
         self.segments().count()
     }

@@ -40,6 +40,8 @@ pub enum PathPatternError {
 impl PathPattern {
     pub const MAX_SEGMENTS: usize = 100;
 
+    /// # Errors
+    /// If the text is not a valid path, has `**` inside a longer segment, or has more than [`Self::MAX_SEGMENTS`] segments.
     pub fn parse(text: &str) -> Result<Self, PathPatternError> {
         // A star is a valid character of a path.
         let text = ZnodePath::parse(text)?;
@@ -60,6 +62,9 @@ impl PathPattern {
     }
 
     /// Parses a filter as users type it: a path without a star also stands for everything below it.
+    ///
+    /// # Errors
+    /// Those of [`Self::parse`].
     pub fn parse_filter(text: &str) -> Result<Self, PathPatternError> {
         let text = text.trim_end_matches('/');
         let descendants = if text.contains('*') { "" } else { "/**" };

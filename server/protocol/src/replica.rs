@@ -56,6 +56,7 @@ impl Replica {
         (id, frame)
     }
 
+    /// Drops the content and returns the frame to send. Later updates for `id` are ignored.
     pub fn unsubscribe(&mut self, id: SubscriptionId) -> ClientFrame {
         self.subscriptions.remove(&id);
         ClientFrame::Unsubscribe { id }
@@ -94,6 +95,7 @@ impl Replica {
             .map(|(revision, _)| *revision)
     }
 
+    /// Applies a snapshot or a delta. Any other frame is returned to the caller.
     pub fn receive(&mut self, frame: ServerFrame) -> FrameOutcome {
         match frame {
             ServerFrame::Snapshot {

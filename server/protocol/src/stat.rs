@@ -47,7 +47,7 @@ impl Stat {
         self.version != Self::UNKNOWN_VERSION
     }
 
-    /// Tells a znode from an earlier one at its path, also if its czxid is withheld or was given out again after a restore.
+    /// Distinguishes a znode from an earlier one at its path, also if its czxid is withheld or was given out again after a restore.
     pub fn creation(&self) -> (Zxid, Timestamp) {
         (self.czxid, self.ctime)
     }

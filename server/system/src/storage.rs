@@ -178,7 +178,7 @@ pub fn open_database(
 fn migrate(connection: &mut Connection, migrations: &[&str]) -> rusqlite::Result<()> {
     let migrations = Migrations::from_iter(migrations.iter().copied().map(M::up));
 
-    // Callers tell a damaged file from a full disk by SQLite's own error.
+    // Callers distinguish a damaged file from a full disk by SQLite's own error.
     migrations
         .to_latest(connection)
         .map_err(|error| match error {

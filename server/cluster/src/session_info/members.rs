@@ -228,7 +228,7 @@ impl Targets {
     }
 }
 
-/// The members' name for the host of a configured server. `None` if there is none, or if its name stands for several hosts.
+/// Finds a configured server's host in the member list, by name or else by IP address. `None` unless exactly one host matches.
 fn member_host<'a>(
     server: &Server,
     members: &'a [Member],

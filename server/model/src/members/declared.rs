@@ -56,6 +56,10 @@ impl DeclarationError {
 }
 
 impl DeclaredRecipe {
+    /// Validates a declaration and compiles its patterns.
+    ///
+    /// # Errors
+    /// Names the first field that is invalid or does not fit the declared kind.
     pub fn new(declaration: Declaration) -> Result<Self, DeclarationError> {
         let Declaration {
             name,
@@ -87,10 +91,12 @@ impl DeclaredRecipe {
         let group = |name: &str| members.capture_names().flatten().any(|group| group == name);
         let is_numbered = group("sequence");
         let has_priority = group("priority");
+
         let is_priority_queue = *kind == DeclaredKind::PriorityQueue;
         let is_read_write = *kind == DeclaredKind::ReadWrite;
         let is_semaphore = *kind == DeclaredKind::Semaphore;
         let is_pointer = |text: &str| text.is_empty() || text.starts_with('/');
+
         let problems = [
             (
                 is_priority_queue && !has_priority,
@@ -243,7 +249,10 @@ impl DeclaredRecipe {
 impl Declarations {
     const MAX_DECLARATIONS: usize = 100;
 
-    /// Adds a declaration. Errors: its name is taken, or there are too many.
+    /// Adds a declaration.
+    ///
+    /// # Errors
+    /// If its name is taken, or there are too many declarations.
     pub fn with(mut self, declared: DeclaredRecipe) -> Result<Self, DeclarationError> {
         if self
             .0

@@ -38,7 +38,7 @@ pub(super) fn classify(
     };
 
     match name.as_bytes()[0] {
-        // Other names with a guid are those of Curator's `PersistentNode`, which does not contend.
+        // Other names with a guid belong to Curator's `PersistentNode`, which does not contend.
         b'_' if name.starts_with("_c_") => return child.protected(),
         b'e' if name.starts_with("entry-") => child.kazoo_entry(),
         b'q' => child.queue_item(),

@@ -27,6 +27,9 @@ pub(super) fn batch(
 
 /// Plans one batch of a subtree that `deletable_tree` or `acl_tree` has checked. A batch sets ACLs, or deletes children before their
 /// parents.
+///
+/// # Errors
+/// If the action is not a batch of deletions or ACL changes, or one of them is refused.
 pub fn plan_tree_part(
     state: &ClusterState,
     cluster: &str,

@@ -25,11 +25,13 @@ use crate::state::ClusterState;
 pub struct SavedZnode {
     pub path: ZnodePath,
     pub czxid: Zxid,
+    /// The `version` of its stat, which counts changes of its data.
     pub version: i32,
     /// The hash of its data, in hexadecimal.
     pub sha256: String,
     /// The length of its data.
     pub size: u32,
+    /// The `aversion` of its stat, which counts changes of its ACL.
     pub acl_version: i32,
     pub acl: Vec<AclEntry>,
 }
@@ -62,6 +64,9 @@ impl Restoration {
 }
 
 /// Plans to undo an action, with the znodes that were saved before it.
+///
+/// # Errors
+/// If `saved` is empty, or the current tree does not allow the restoration.
 pub fn plan_restore(
     state: &ClusterState,
     cluster: &str,

@@ -82,6 +82,10 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
 }
 
 /// Checks that the ACL of a znode can be set for everything below it, too, and describes the subtree.
+///
+/// # Errors
+/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the ACL is invalid or too large, or the
+/// subtree has more than [`SetAcl::MAX_ZNODES`] znodes.
 pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
     let SetAcl {
         target,

@@ -33,7 +33,9 @@ const MAX_NAMED: usize = 10;
 /// The maximum size of a subtree.
 #[derive(Debug, Clone, Copy)]
 pub struct TreeLimit {
+    /// Including the top znode.
     pub znodes: usize,
+    /// The sum of their data lengths.
     pub bytes: usize,
 }
 
@@ -43,6 +45,7 @@ impl TreeLimit {
         znodes: 1_000,
         bytes: 512 * 1024,
     };
+    /// The largest subtree that a bulk job deletes.
     pub const BULK: Self = Self {
         znodes: 100_000,
         bytes: 256 * 1024 * 1024,
@@ -133,6 +136,10 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
 }
 
 /// Checks that a subtree can be deleted, and describes its content. Linear in its size, up to the limit.
+///
+/// # Errors
+/// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the subtree exceeds `limit`, has an
+/// unreadable znode or is in use.
 pub fn deletable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,

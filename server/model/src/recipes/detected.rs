@@ -193,7 +193,7 @@ impl DetectedQueue {
             .and_then(|claims| TakenItems::scan(directory, &items, claims));
 
         let mut recipe = DetectedRecipe::new(recipe, directory);
-        // Only the data tells the items of Curator from those of ClickHouse.
+        // Curator items and ClickHouse items differ only in their data.
         if item_kind == MemberKind::CuratorItem && oldest.is_some_and(|item| !item.readable()) {
             recipe.confidence = Confidence::Likely;
         }

@@ -151,6 +151,7 @@ impl Batch {
 }
 
 impl Due {
+    /// `None` for [`Self::Now`].
     pub fn time(self) -> Option<Timestamp> {
         match self {
             Self::Now => None,

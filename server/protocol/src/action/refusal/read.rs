@@ -7,7 +7,7 @@ reasons!(
     #[code(ReadRefusalKind)]
     /// Why the requested data is missing or cannot be read.
     ///
-    /// A `path` is the one in the request. It is never redacted, because that would tell a hidden znode from a missing one.
+    /// A `path` is the one in the request. It is never redacted, because that would distinguish a hidden znode from a missing one.
     pub enum ReadRefusal {
         NoSuchCluster { cluster: Verbatim } => UnknownCluster,
         NoSuchZnode { path: Verbatim } => NoNode,
