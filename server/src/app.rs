@@ -9,6 +9,7 @@ use zooscope_cluster::{
     ChangeReceiver, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
 };
 use zooscope_model::Record;
+use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditKind, JournalPage};
 use zooscope_protocol::event::EventNote;
@@ -17,7 +18,7 @@ use zooscope_protocol::history::{
     ContentionMap, Direction, LockTimeline, RecordedPeriod, RecordingGap,
 };
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::view::Journal;
+use zooscope_protocol::view::{IsLockQuery, Journal, MemberQuery, NodeQuery};
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
@@ -245,7 +246,9 @@ impl VisibleCluster {
     /// Whether an ACL, and not a mask, keeps the caller from the data.
     fn is_unreadable(&self, path: &ZnodePath) -> bool {
         let revision = self.revision();
-        let lacks_data = revision.record(path).is_some_and(|record| !record.readable);
+        let lacks_data = revision
+            .get(&StoredQuery(path))
+            .is_some_and(|znode| !znode.record.readable);
         lacks_data && self.visibility.can_see_data(path)
     }
 
@@ -299,8 +302,15 @@ impl VisibleCluster {
         let timeline = tokio::task::spawn_blocking(move || {
             let revision =
                 VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
-            revision.lock(&path, 0)?;
-            Some(records.timeline(limit, |member| revision.lock_member(&path, member)))
+            let member = |member: &ZnodePath| {
+                revision.get(&MemberQuery {
+                    lock: &path,
+                    member,
+                })
+            };
+            revision
+                .get(&IsLockQuery(&path))
+                .then(|| records.timeline(limit, member))
         });
 
         let timeline = timeline.await.map_err(|error| {
@@ -373,7 +383,10 @@ impl VisibleCluster {
             return Vec::new();
         }
 
-        let current = self.revision().record(path).map(|record| record.stat.czxid);
+        let current = self
+            .revision()
+            .get(&StoredQuery(path))
+            .map(|znode| znode.record.stat.czxid);
         let mut values = self.cluster.unredacted.mirror().values().get(path);
 
         // Other znodes may have been at the same path before.
@@ -420,7 +433,7 @@ impl VisibleCluster {
         }
 
         let revision = self.revision();
-        let mirrored = revision.node(path);
+        let mirrored = revision.get(&NodeQuery(path));
         let mut node = match self.cluster.unredacted.mirror().read_node(path).await {
             Ok(node) => Node {
                 recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),

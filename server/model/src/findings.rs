@@ -93,7 +93,9 @@ impl Findings {
 }
 
 /// The number of findings of each code, the worst code first.
-pub fn finding_counts(findings: &[Finding]) -> Vec<FindingCount> {
+pub(crate) fn finding_counts<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Vec<FindingCount> {
     let mut counts: BTreeMap<FindingCode, FindingCount> = BTreeMap::new();
     for finding in findings {
         let count = counts.entry(finding.code()).or_insert(FindingCount {

@@ -36,7 +36,6 @@ pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,
     TreeSlot, Znode, diff, has_unique_name,
 };
-pub use views::view_content;
 
 fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)

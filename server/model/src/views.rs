@@ -1,15 +1,16 @@
-//! Builds the content of each view from a revision.
+//! Answers queries from a revision. Their parameters, answers and redaction are in [`zooscope_protocol::view`].
+//!
+//! The plain functions of this module are for the actions and the recorder. Their results are not redacted.
 
-use zooscope_protocol::view::{
-    Deadlock, FindingList, Journal, LockDetail, LockList, QueueDetail, QueueList, WaitGraph,
-};
-use zooscope_protocol::{
-    ClusterInfo, Content, Finding, FindingCode, RevisionId, SessionId, View, ZnodePath,
-};
+use zooscope_protocol::redact::{Reader, Redact};
+use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
+use zooscope_protocol::{Finding, SessionId, ZnodePath};
 
 use crate::revision::Revision;
-use crate::saturating_u32;
 
+mod findings;
+mod frames;
+mod list;
 mod locks;
 mod overview;
 mod queues;
@@ -17,105 +18,74 @@ mod recipe_trial;
 mod remedies;
 mod sessions;
 mod statistics;
+mod walk;
 mod znodes;
 
-pub use crate::findings::finding_counts;
-pub use locks::{
-    hidden_names, lock, lock_around, lock_detection_reason, lock_member, lock_paths, lock_positions,
-};
-pub use overview::{MAX_OVERVIEW_FINDINGS, overview};
-pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths, queue_positions};
-pub use recipe_trial::trial;
+pub use locks::{hidden_names, lock, lock_around, lock_detection_reason, lock_member, lock_paths};
+pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths};
+pub use recipe_trial::{TrialQuery, trial};
 pub use remedies::remedies;
 pub use sessions::{session, sessions};
-pub use statistics::{Statistics, statistics};
-pub use znodes::{ChildPage, children, children_after, node, part_of};
+pub use statistics::{Statistics, StatisticsQuery, statistics};
+pub use walk::{NextStoredQuery, SearchPageQuery, StoredQuery, StoredZnode};
+pub use znodes::{children, children_after, node, part_of};
 
-/// The place of a lock or queue in a sorted list: its sort key, then its path.
-pub type ListPosition = ([i64; 3], ZnodePath);
+/// A question about a revision, with its parameters. HTTP and the stream read revisions only through this trait.
+///
+/// An answer must be able to redact itself:
+///
+/// ```
+/// # use zooscope_model::{Revision, views::Query};
+/// # use zooscope_protocol::redact::Reader;
+/// struct Size;
+///
+/// impl Query for Size {
+///     type Answer = u64;
+///
+///     fn answer(&self, revision: &Revision, _: &dyn Reader) -> u64 {
+///         revision.tree.len()
+///     }
+/// }
+/// ```
+///
+/// A text may contain anything, so this does not compile:
+///
+/// ```compile_fail,E0277
+/// # use zooscope_model::{Revision, views::Query};
+/// # use zooscope_protocol::redact::Reader;
+/// struct Size;
+///
+/// impl Query for Size {
+///     type Answer = String;
+///
+///     fn answer(&self, revision: &Revision, _: &dyn Reader) -> String {
+///         revision.tree.len().to_string()
+///     }
+/// }
+/// ```
+pub trait Query {
+    type Answer: Redact;
 
-/// The content of a view. The journal is not part of a revision, so its view is empty here.
-pub fn view_content(revision: &Revision, view: &View) -> Content {
-    /// The maximum number of holders and of waiters in the view of one lock, and in a list of locks.
-    const MAX_MEMBERS: usize = 1_000;
-    const MAX_LISTED_HOLDERS: usize = 4;
+    /// The answer before its redaction. `revision` must be [restricted](Revision::restricted) by the rules of `reader`.
+    ///
+    /// Findings, remedies and the wait graph come from the full revision, because hidden znodes decide who holds a lock. So the caller
+    /// must redact the answer. A query uses `reader` only to leave hidden rows out before it counts them.
+    fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer;
+}
 
-    match view {
-        // Omit the revision number, or every revision would cause a delta.
-        View::Status => Content::Status(ClusterInfo {
-            revision: RevisionId::default(),
-            ..revision.info.clone()
-        }),
-        View::Overview => Content::Overview(Box::new(overview(revision))),
-        View::Locks { query, sort, limit } => {
-            let paths = lock_paths(revision, query, *sort);
-            let rows = paths.iter().take(*limit as usize).filter_map(|path| {
-                let mut lock = lock(revision, path, MAX_LISTED_HOLDERS)?;
-                lock.waiters.truncate(1);
-                Some(lock)
-            });
+impl Query for WaitsQuery {
+    type Answer = WaitGraph;
 
-            Content::Locks(LockList {
-                sort: *sort,
-                total: saturating_u32(paths.len()),
-                rows: rows.collect(),
-            })
-        }
-        View::Lock { path } => {
-            let Some(mut lock) = lock(revision, path, MAX_MEMBERS) else {
-                return Content::Lock(LockDetail::default());
-            };
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        waits(revision)
+    }
+}
 
-            let holders = std::mem::take(&mut lock.holders);
-            let waiters = std::mem::take(&mut lock.waiters);
-            let detection_reason = lock_detection_reason(revision, path);
-            let (remedies, cures) = remedies(revision, path);
-            let lock = Some(Box::new(lock));
+impl Query for DeadlocksQuery {
+    type Answer = Vec<Deadlock>;
 
-            Content::Lock(LockDetail {
-                lock,
-                holders,
-                waiters,
-                detection_reason,
-                remedies,
-                cures,
-            })
-        }
-        View::Queues { query, sort, limit } => {
-            let paths = queue_paths(revision, query, *sort);
-            let rows = paths
-                .iter()
-                .take(*limit as usize)
-                .filter_map(|path| queue(revision, path));
-
-            Content::Queues(QueueList {
-                sort: *sort,
-                total: saturating_u32(paths.len()),
-                rows: rows.collect(),
-            })
-        }
-        View::Queue { path, start, limit } => Content::Queue(QueueDetail {
-            queue: queue(revision, path).map(Box::new),
-            start: *start,
-            items: items(revision, path, *start as usize, *limit as usize).unwrap_or_default(),
-            detection_reason: queue_detection_reason(revision, path),
-        }),
-        View::Sessions { query, limit } => {
-            Content::Sessions(sessions(revision, query, *limit as usize))
-        }
-        View::Session { session: id } => Content::Session(session(revision, *id)),
-        View::Waits => Content::Waits(waits(revision)),
-        View::Findings { code, limit } => {
-            Content::Findings(findings(revision, *code, *limit as usize))
-        }
-        View::Children(range) => Content::Children(children(revision, range)),
-        View::Node { path } => Content::Node(node(revision, path).map(Box::new)),
-        View::Journal { limit, .. } => Content::Journal(Journal {
-            limit: *limit,
-            dropped: 0,
-            newest: 0,
-            events: Vec::new(),
-        }),
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        deadlocks(revision)
     }
 }
 
@@ -143,20 +113,4 @@ pub fn waiting_sessions(
 /// All findings, the worst first.
 pub fn all_findings(revision: &Revision) -> &[Finding] {
     &revision.findings().all
-}
-
-/// The findings of one code or of all, the worst first.
-pub fn findings(revision: &Revision, code: Option<FindingCode>, limit: usize) -> FindingList {
-    let findings = all_findings(revision);
-    let matching = || {
-        findings
-            .iter()
-            .filter(|finding| code.is_none_or(|code| finding.code() == code))
-    };
-
-    FindingList {
-        total: saturating_u32(matching().count()),
-        counts: finding_counts(findings),
-        rows: matching().take(limit).cloned().collect(),
-    }
 }

@@ -13,7 +13,7 @@ use crate::fact::Statement;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::Session;
-use crate::view::SessionDetail;
+use crate::view::{LockDetail, QueueDetail, SessionDetail};
 use crate::znode::ChildSort;
 use crate::{
     AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock,
@@ -451,6 +451,23 @@ impl std::fmt::Debug for StepUpRequest {
 }
 
 impl LockBody {
+    /// The answer for one lock, with its ages at the time `now`. `None` if there is no lock.
+    pub fn of_detail(detail: LockDetail, now: Timestamp) -> Option<Self> {
+        let lock = Lock {
+            holders: detail.holders,
+            waiters: detail.waiters,
+            ..*detail.lock?
+        };
+
+        Some(Self {
+            detection_reason: detail.detection_reason,
+            remedies: Some(detail.remedies),
+            cures: Some(detail.cures),
+            ..Self::at(lock, now)
+        })
+    }
+
+    /// A row of a list, with its ages at the time `now`.
     pub fn at(mut lock: Lock, now: Timestamp) -> Self {
         for members in [&mut lock.holders, &mut lock.waiters] {
             *members = std::mem::take(members)
@@ -471,6 +488,15 @@ impl LockBody {
 }
 
 impl QueueBody {
+    /// The answer for one queue, with its age at the time `now`. `None` if there is no queue.
+    pub fn of_detail(detail: QueueDetail, now: Timestamp) -> Option<Self> {
+        Some(Self {
+            detection_reason: detail.detection_reason,
+            ..Self::at(*detail.queue?, now)
+        })
+    }
+
+    /// A row of a list, with its age at the time `now`.
     pub fn at(queue: Queue, now: Timestamp) -> Self {
         Self {
             oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)),

@@ -38,6 +38,24 @@ impl Reader for Masks {
     }
 }
 
+/// A reader who may see everything.
+#[derive(Debug, Clone, Copy)]
+pub struct Unrestricted;
+
+impl Reader for Unrestricted {
+    fn is_unrestricted(&self) -> bool {
+        true
+    }
+
+    fn can_see(&self, _: &ZnodePath) -> bool {
+        true
+    }
+
+    fn can_see_data(&self, _: &ZnodePath) -> bool {
+        true
+    }
+}
+
 /// A value that can remove its hidden paths and masked data. Redacting twice changes nothing more.
 ///
 /// `String` and [`ZnodePath`] don't implement it, so a fact with such a field does not compile.
@@ -67,6 +85,15 @@ impl<T: Redact> Redact for Box<T> {
     }
 }
 
+impl<T: Redact, E: Redact> Redact for Result<T, E> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        match self {
+            Ok(value) => value.redact(reader),
+            Err(error) => error.redact(reader),
+        }
+    }
+}
+
 /// Implements [`Redact`] for types that contain no path and no data of a znode.
 macro_rules! nothing_to_redact {
     ($($name:ty),* $(,)?) => {
@@ -76,6 +103,9 @@ macro_rules! nothing_to_redact {
     };
 }
 pub(crate) use nothing_to_redact;
+
+/// Implements [`Redact`] for answers that are made from a restricted revision alone. It has no hidden znodes and no masked data.
+pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
 nothing_to_redact!(ActionKind, AuthMode, Permission, RefusalCode, Role);

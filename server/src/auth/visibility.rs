@@ -1,31 +1,17 @@
 //! The znodes that a caller may see. Hidden znodes are missing in all lists, counts and texts. Masked znodes have no data.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use zooscope_model::views::{ChildPage, ListPosition, Statistics};
-use zooscope_model::{
-    DeclarationError, DeclaredRecipe, Record, Revision, SearchQuery, TreeRules, Znode,
-    view_content, views,
-};
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::lock::LockSort;
+use zooscope_model::views::{self, Query};
+use zooscope_model::{Revision, TreeRules};
 use zooscope_protocol::path_pattern::PatternProgress;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::{Declaration, DetectionReason, RecipeTrial};
+use zooscope_protocol::recipe::Declaration;
 use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::remedy::{HolderRemedies, Remedy};
-use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::session::SessionSource;
-use zooscope_protocol::view::{Deadlock, FindingList, Overview};
-use zooscope_protocol::{
-    AclEntry, Bytes, ChildRange, ClusterInfo, Content, Finding, FindingCode, Item, Lock,
-    Member, Node, PathPattern, Plan, Queue, Refusal, RevisionId, Role, View, ZnodePath,
-};
-
-use crate::clock;
+use zooscope_protocol::view::NodeQuery;
+use zooscope_protocol::{AclEntry, Node, PathPattern, Plan, Refusal, RevisionId, Role, ZnodePath};
 
 /// Replaces texts that name clients by masked data.
 const OMITTED: &str = "details omitted, because they contain data that you may not see";
@@ -44,16 +30,14 @@ struct RulesAt<'a> {
     masked: Vec<PatternProgress>,
 }
 
-/// A revision as a caller may see it. HTTP handlers and the stream read clusters only through this type, so nothing hidden can leave
-/// the console by another way.
+/// A revision as a caller may see it. HTTP handlers and the stream read it only with [`Self::get`], which redacts each answer.
 ///
-/// Znodes, searches and counts come from a restricted revision. Other results need the full revision, because hidden and masked znodes
-/// decide who holds a lock. They are redacted here.
+/// Znodes, searches and counts come from a restricted revision. Other answers need the full revision, because hidden and masked znodes
+/// decide who holds a lock.
 #[derive(Debug)]
 pub struct VisibleRevision {
     revision: Arc<Revision>,
     visibility: Arc<Visibility>,
-    findings: OnceLock<Vec<Finding>>,
 }
 
 /// The newest revision of a cluster for each set of rules that is in use.
@@ -197,7 +181,6 @@ impl VisibleRevision {
         Self {
             revision,
             visibility,
-            findings: OnceLock::new(),
         }
     }
 
@@ -209,204 +192,13 @@ impl VisibleRevision {
         &self.visibility
     }
 
-    pub fn info(&self) -> &ClusterInfo {
-        &self.revision.info
-    }
-
-    /// How each server answered when it was asked for its sessions.
-    pub fn session_sources(&self) -> &[SessionSource] {
-        &self.revision.session_report.sources
-    }
-
-    /// The content of a view. The journal is not part of a revision, so its view is empty here.
-    pub fn view(&self, view: &View) -> Content {
-        if let View::Findings { code, limit } = view {
-            return Content::Findings(self.findings(*code, *limit as usize));
+    /// Answers a query, and redacts the answer.
+    pub fn get<Q: Query>(&self, query: &Q) -> Q::Answer {
+        let mut answer = query.answer(&self.revision, &*self.visibility);
+        if let Some(visibility) = self.restriction() {
+            answer.redact(visibility);
         }
-
-        let mut content = view_content(&self.revision, view);
-        match &mut content {
-            Content::Overview(overview) => self.redact_overview(overview),
-            Content::Locks(list) => {
-                list.rows
-                    .iter_mut()
-                    .for_each(|lock| lock.findings.redact(&*self.visibility));
-            }
-            Content::Lock(detail) => {
-                if let Some(lock) = &mut detail.lock {
-                    lock.findings.redact(&*self.visibility);
-                    detail.remedies.redact(&*self.visibility);
-                    detail.cures.redact(&*self.visibility);
-                }
-            }
-            Content::Queues(list) => {
-                list.rows
-                    .iter_mut()
-                    .for_each(|queue| queue.findings.redact(&*self.visibility));
-            }
-            Content::Queue(detail) => {
-                if let Some(queue) = &mut detail.queue {
-                    queue.findings.redact(&*self.visibility);
-                }
-                detail
-                    .items
-                    .iter_mut()
-                    .for_each(|item| self.redact_item(item));
-            }
-            Content::Waits(graph) => graph.deadlocks.redact(&*self.visibility),
-            // These are made from the restricted revision alone.
-            Content::Status(_)
-            | Content::Children(_)
-            | Content::Node(_)
-            | Content::Sessions(_)
-            | Content::Session(_)
-            | Content::Findings(_)
-            | Content::Journal(_) => {}
-        }
-
-        content
-    }
-
-    pub fn lock_positions(&self, query: &str, sort: LockSort) -> Vec<ListPosition> {
-        views::lock_positions(&self.revision, query, sort)
-    }
-
-    /// The lock at a path with at most `members` holders and as many waiters.
-    pub fn lock(&self, path: &ZnodePath, members: usize) -> Option<Lock> {
-        let mut lock = views::lock(&self.revision, path, members)?;
-        lock.findings.redact(&*self.visibility);
-        Some(lock)
-    }
-
-    pub fn lock_member(&self, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
-        views::lock_member(&self.revision, lock, path)
-    }
-
-    /// How the lock at a path was recognised.
-    pub fn lock_detection_reason(&self, path: &ZnodePath) -> Option<Statement<DetectionReason>> {
-        views::lock_detection_reason(&self.revision, path)
-    }
-
-    pub fn remedies(&self, lock: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
-        let (mut holders, mut cures) = views::remedies(&self.revision, lock);
-        holders.redact(&*self.visibility);
-        cures.redact(&*self.visibility);
-        (holders, cures)
-    }
-
-    pub fn deadlocks(&self) -> Vec<Deadlock> {
-        let mut deadlocks = views::deadlocks(&self.revision);
-        deadlocks.redact(&*self.visibility);
-        deadlocks
-    }
-
-    pub fn queue_positions(&self, query: &str, sort: QueueSort) -> Vec<ListPosition> {
-        views::queue_positions(&self.revision, query, sort)
-    }
-
-    pub fn queue(&self, path: &ZnodePath) -> Option<Queue> {
-        let mut queue = views::queue(&self.revision, path)?;
-        queue.findings.redact(&*self.visibility);
-        Some(queue)
-    }
-
-    /// How the queue at a path was recognised.
-    pub fn queue_detection_reason(&self, path: &ZnodePath) -> Option<Statement<DetectionReason>> {
-        views::queue_detection_reason(&self.revision, path)
-    }
-
-    /// The items of a queue that follow the one called `after`, or the first ones.
-    pub fn items_after(&self, queue: &ZnodePath, after: Option<&str>, limit: usize) -> Vec<Item> {
-        let mut items = views::items_after(&self.revision, queue, after, limit).unwrap_or_default();
-        items.iter_mut().for_each(|item| self.redact_item(item));
-        items
-    }
-
-    /// A znode from the mirror: its data may be truncated, and its ACL is unknown.
-    pub fn node(&self, path: &ZnodePath) -> Option<Node> {
-        views::node(&self.revision, path)
-    }
-
-    /// A znode with the beginning of its data.
-    pub fn record(&self, path: &ZnodePath) -> Option<&Record> {
-        self.revision.tree.get(path).map(Znode::record)
-    }
-
-    pub fn descendants(&self, path: &ZnodePath) -> u64 {
-        self.revision.tree.get(path).map_or(0, Znode::descendants)
-    }
-
-    /// The path that follows another one at or below `top`: parents first, siblings by name.
-    pub fn next_path(&self, top: &ZnodePath, path: &ZnodePath) -> Option<ZnodePath> {
-        self.revision.tree.next_path(top, path)
-    }
-
-    /// The children that follow a cursor, instead of `range.start`.
-    pub fn children_after(&self, range: &ChildRange, after: Option<&str>) -> Option<ChildPage> {
-        views::children_after(&self.revision, range, after)
-    }
-
-    /// Searches the znodes that follow the path `after`, until time is up. `read_data` reads the data of large znodes.
-    pub fn search(
-        &self,
-        query: &SearchQuery,
-        after: Option<&ZnodePath>,
-        limit: usize,
-        is_time_up: impl FnMut() -> bool,
-        read_data: impl FnMut(&ZnodePath) -> Option<Vec<u8>>,
-    ) -> SearchPage {
-        let tree = &self.revision.tree;
-        zooscope_model::search(
-            tree,
-            query,
-            after,
-            limit,
-            clock::now(),
-            is_time_up,
-            read_data,
-        )
-    }
-
-    /// The locks and queues that a declaration would recognise.
-    pub fn trial(
-        &self,
-        declared: DeclaredRecipe,
-        toml: String,
-    ) -> Result<RecipeTrial, DeclarationError> {
-        views::trial(&self.revision, declared, toml)
-    }
-
-    /// The findings with this code or all, the worst first.
-    pub fn findings(&self, code: Option<FindingCode>, limit: usize) -> FindingList {
-        let all = self.all_findings();
-        let matching = || {
-            all.iter()
-                .filter(|finding| code.is_none_or(|code| finding.code() == code))
-        };
-
-        let total = u32::try_from(matching().count()).unwrap_or(u32::MAX);
-        FindingList {
-            total,
-            counts: views::finding_counts(all),
-            rows: matching().take(limit).cloned().collect(),
-        }
-    }
-
-    /// All findings, the worst first.
-    pub fn all_findings(&self) -> &[Finding] {
-        if self.visibility.is_unrestricted() {
-            return views::all_findings(&self.revision);
-        }
-        self.findings.get_or_init(|| {
-            let mut all = views::all_findings(&self.revision).to_vec();
-            all.redact(&*self.visibility);
-            all
-        })
-    }
-
-    /// Numbers about all locks and queues.
-    pub fn statistics(&self) -> Statistics {
-        views::statistics(&self.revision)
+        answer
     }
 
     /// `None` if the caller may see everything.
@@ -451,14 +243,11 @@ impl VisibleRevision {
 
     /// Redacts a znode that was read from ZooKeeper.
     pub fn redact_node(&self, node: &mut Node, role: Role) {
-        if !self.visibility.can_see_data(&node.path) {
-            node.data = Bytes::default();
-            node.readable = false;
-        }
+        node.redact(&*self.visibility);
 
         // These count hidden children, too.
         if !self.visibility.is_unrestricted()
-            && let Some(visible) = self.node(&node.path)
+            && let Some(visible) = self.get(&NodeQuery(&node.path))
         {
             node.stat.num_children = visible.stat.num_children;
             node.stat.cversion = visible.stat.cversion;
@@ -466,34 +255,6 @@ impl VisibleRevision {
         }
 
         redact_acl(node.acl.as_deref_mut().unwrap_or_default(), role);
-    }
-
-    fn redact_overview(&self, overview: &mut Overview) {
-        if self.restriction().is_none() {
-            return;
-        }
-
-        let FindingList { counts, rows, .. } = self.findings(None, views::MAX_OVERVIEW_FINDINGS);
-        overview.findings = rows;
-        overview.finding_counts = counts;
-        overview
-            .top_locks
-            .iter_mut()
-            .for_each(|lock| lock.findings.redact(&*self.visibility));
-        overview
-            .top_queues
-            .iter_mut()
-            .for_each(|queue| queue.findings.redact(&*self.visibility));
-        overview.deadlocks.redact(&*self.visibility);
-    }
-
-    /// Removes the origin of a dead letter if it is hidden.
-    fn redact_item(&self, item: &mut Item) {
-        item.dead_letter_origin = item.dead_letter_origin.take().filter(|origin| {
-            [&origin.queue, &origin.origin, &origin.prefix]
-                .into_iter()
-                .all(|path| self.visibility.can_see(path))
-        });
     }
 }
 
@@ -512,7 +273,12 @@ fn mentions(text: &str, names: &BTreeSet<String>) -> bool {
 mod tests {
     use proptest::prelude::*;
     use zooscope_model::{Record, Tree};
-    use zooscope_protocol::{ClusterStatus, SessionId, Stat, Timestamp, Zxid};
+    use zooscope_protocol::lock::LockSort;
+    use zooscope_protocol::queue::QueueSort;
+    use zooscope_protocol::view::{ChildPageQuery, ListQuery, LocksQuery};
+    use zooscope_protocol::{
+        ChildRange, ClusterInfo, ClusterStatus, Content, SessionId, Stat, Timestamp, View, Zxid,
+    };
 
     use super::*;
 
@@ -672,16 +438,14 @@ mod tests {
                 let visible = revisions.get(revision.clone(), &viewer);
                 let scratch = VisibleRevisions::default().get(revision.clone(), &viewer);
                 for view in views(&tree) {
-                    let content = visible.view(&view);
+                    let content = visible.get(&view);
                     prop_assert_eq!(leak(&content), None, "{:?}: {:?}", view, content);
-                    prop_assert_eq!(content, scratch.view(&view));
+                    prop_assert_eq!(content, scratch.get(&view));
                 }
-                for (_, lock) in visible.lock_positions("", LockSort::Path) {
-                    let (remedies, cures) = visible.remedies(&lock);
-                    let text = serde_json::to_string(&(remedies, cures)).unwrap();
-                    prop_assert!(!text.contains("canary") && !text.contains("xyzzy"), "{}", text);
-                }
-                prop_assert!(visible.lock_positions("canary", LockSort::Path).is_empty(), "found by masked data");
+
+                let list = ListQuery::first("canary", LockSort::Path, 1);
+                let found = visible.get(&LocksQuery { list, max_holders: 0, max_waiters: 0 });
+                prop_assert_eq!(found.total, 0, "found by masked data");
             }
         }
     }
@@ -708,7 +472,7 @@ mod tests {
             sort: LockSort::Path,
             limit: 1,
         };
-        let Content::Locks(locks) = visible.view(&locks) else {
+        let Content::Locks(locks) = visible.get(&locks) else {
             panic!("{locks:?}")
         };
 
@@ -716,12 +480,18 @@ mod tests {
         let files = ZnodePath::parse("/files").unwrap();
         assert_eq!(
             visible
-                .children_after(&ChildRange::first(files.clone(), 1), None)
+                .get(&ChildPageQuery {
+                    range: &ChildRange::first(files.clone(), 1),
+                    after: None
+                })
                 .unwrap()
                 .total,
             12_000
         );
-        assert_eq!(visible.node(&files).unwrap().stat.num_children, 12_000);
+        assert_eq!(
+            visible.get(&NodeQuery(&files)).unwrap().stat.num_children,
+            12_000
+        );
     }
 
     #[test]

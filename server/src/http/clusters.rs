@@ -10,6 +10,7 @@ use serde::Deserialize;
 use zooscope_protocol::action::refusal::StreamRefusal;
 use zooscope_protocol::api::{ClusterBody, JournalPage};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::view::StatusQuery;
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
@@ -20,7 +21,7 @@ use crate::stream::{self, Streams};
 /// All clusters, in the order of the configuration.
 pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<Vec<ClusterBody>> {
     let body = |cluster: VisibleCluster| ClusterBody {
-        info: cluster.revision().info().clone(),
+        info: cluster.revision().get(&StatusQuery),
         stale_ms: cluster.stats().stale_ms,
     };
     Json(app.visible_clusters(&principal).map(body).collect())

@@ -15,8 +15,10 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode};
 use zooscope_protocol::action::refusal::{OriginRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::view::StatusQuery;
 use zooscope_protocol::{
     AclEntry, Bytes, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath,
 };
@@ -93,7 +95,7 @@ struct Export {
     cluster: VisibleCluster,
     revision: Arc<VisibleRevision>,
     top: ZnodePath,
-    next: Option<ZnodePath>,
+    next: Option<StoredZnode>,
     with_acls: bool,
     file: GzEncoder<Vec<u8>>,
     znodes: u64,
@@ -119,14 +121,14 @@ pub(super) async fn export(
     let cluster = context.visible();
     let revision = cluster.revision();
     if !matches!(
-        revision.info().status,
+        revision.get(&StatusQuery).status,
         ClusterStatus::Live | ClusterStatus::ReadOnly
     ) {
         return Err(ReadRefusal::MirrorOutdated.into());
     }
-    if revision.record(&path).is_none() {
-        return Err(no_node(&path));
-    }
+    let top = revision
+        .get(&StoredQuery(&path))
+        .ok_or_else(|| no_node(&path))?;
 
     let app = &context.app;
     let permit = app
@@ -134,7 +136,7 @@ pub(super) async fn export(
         .acquire(Some(()), MAX_EXPORTS)
         .ok_or(RequestRefusal::TooManyExports)?;
 
-    let znodes = revision.descendants(&path) + 1;
+    let znodes = top.descendants + 1;
     let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);
     let detail = AuditDetail::Exported { znodes, with_acls };
 
@@ -168,7 +170,7 @@ pub(super) async fn export(
     let export = Export {
         cluster,
         revision,
-        next: Some(path.clone()),
+        next: Some(top),
         top: path,
         with_acls,
         file,
@@ -204,7 +206,7 @@ impl Export {
         tokio::task::yield_now().await;
         let mut size = 0;
         while size < CHUNK_BYTES {
-            let Some(path) = self.next.take() else {
+            let Some(znode) = self.next.take() else {
                 let end = Trailer {
                     znodes: self.znodes,
                     sha256: hex::encode(self.hash.finalize()),
@@ -213,8 +215,11 @@ impl Export {
                 return Ok((self.file.finish()?, None));
             };
 
-            self.next = self.revision.next_path(&self.top, &path);
-            let line = json_line(&self.read_line(path).await?);
+            self.next = self.revision.get(&NextStoredQuery {
+                top: &self.top,
+                after: &znode.path,
+            });
+            let line = json_line(&self.read_line(znode).await?);
             self.file.write_all(&line)?;
             self.hash.update(&line);
             self.znodes += 1;
@@ -224,8 +229,8 @@ impl Export {
         Ok((std::mem::take(self.file.get_mut()), Some(self)))
     }
 
-    async fn read_line(&self, path: ZnodePath) -> Result<ExportedZnode, Error> {
-        let record = self.revision.record(&path).cloned().unwrap_or_default();
+    async fn read_line(&self, znode: StoredZnode) -> Result<ExportedZnode, Error> {
+        let StoredZnode { path, record, .. } = znode;
         let stat = record.stat;
         let session = stat.owner();
         let children_created = stat.children_created();

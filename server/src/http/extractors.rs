@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Timestamp, View, ZnodePath};
+use zooscope_protocol::{PathError, Timestamp, View, ZnodePath};
 
 use super::Problem;
 use super::middleware::RequestIdentity;
@@ -49,10 +49,12 @@ pub(super) struct TimeQuery {
 }
 
 pub(super) fn parse_path(text: &str) -> Result<ZnodePath, Problem> {
-    ZnodePath::parse(text).map_err(|error| {
-        Problem::from(RequestRefusal::InvalidPath {
-            error: Verbatim::new(error.to_string()),
-        })
+    ZnodePath::parse(text).map_err(bad_path)
+}
+
+pub(super) fn bad_path(error: PathError) -> Problem {
+    Problem::from(RequestRefusal::InvalidPath {
+        error: Verbatim::new(error.to_string()),
     })
 }
 

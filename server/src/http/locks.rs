@@ -3,14 +3,15 @@
 use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use zooscope_model::views::ListPosition;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::view::{
+    Deadlock, DeadlocksQuery, IsLockQuery, ListCursor, ListPage, ListQuery, LockQuery, LocksQuery,
+};
+use zooscope_protocol::{RevisionId, Timestamp};
 
 use super::Problem;
-use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit, parse_path};
+use super::extractors::{Query, TimeQuery, VisibleCluster, bad_path, parse_limit, parse_path};
 use crate::clock;
 
 /// How many holders and waiters of each lock a list contains.
@@ -19,85 +20,77 @@ const LISTED_MEMBERS: usize = 100;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(bound = "Sort: JsonSchema + Default")]
-pub(super) struct ListQuery<Sort> {
+pub(super) struct ListParameters<Sort> {
     #[serde(default)]
-    pub(super) q: String,
+    q: String,
     #[serde(default)]
-    pub(super) sort: Sort,
-    pub(super) limit: Option<u32>,
-    pub(super) after: Option<String>,
+    sort: Sort,
+    limit: Option<u32>,
+    after: Option<String>,
     pub(super) at: Option<Timestamp>,
+}
+
+impl<Sort: Copy> ListParameters<Sort> {
+    pub(super) fn cursor(&self) -> Result<Option<ListCursor>, Problem> {
+        self.after
+            .as_deref()
+            .map(str::parse)
+            .transpose()
+            .map_err(bad_path)
+    }
+
+    pub(super) fn query<'a>(
+        &'a self,
+        after: Option<&'a ListCursor>,
+    ) -> Result<ListQuery<'a, Sort>, Problem> {
+        let limit = parse_limit(self.limit, 500)?;
+        Ok(ListQuery {
+            after,
+            ..ListQuery::first(&self.q, self.sort, limit)
+        })
+    }
+}
+
+/// `body` adds the ages to a row.
+pub(super) fn page_body<T, B>(
+    revision: RevisionId,
+    page: ListPage<T>,
+    body: impl Fn(T) -> B,
+) -> Json<Page<B>> {
+    Json(Page {
+        revision,
+        total: page.total.into(),
+        items: page.rows.into_iter().map(body).collect(),
+        next: page.next.as_ref().map(ToString::to_string),
+    })
 }
 
 pub(super) async fn list(
     cluster: VisibleCluster,
-    Query(query): Query<ListQuery<LockSort>>,
+    Query(parameters): Query<ListParameters<LockSort>>,
 ) -> Result<Json<Page<LockBody>>, Problem> {
-    let limit = parse_limit(query.limit, 500)?;
-    if query.at.is_none() {
-        cluster.request_sessions();
-    }
-
-    let revision = cluster.revision_at(query.at).await?;
-    let positions = revision.lock_positions(&query.q, query.sort);
-    let (page, next) = page(&positions, query.after.as_deref(), limit)?;
-    let now = query.at.unwrap_or_else(clock::now);
-    let locks = page
-        .iter()
-        .filter_map(|(_, path)| revision.lock(path, LISTED_MEMBERS));
-
-    Ok(Json(Page {
-        revision: revision.id(),
-        total: positions.len() as u64,
-        items: locks.map(|lock| LockBody::at(lock, now)).collect(),
-        next,
-    }))
-}
-
-/// The part of a list after a cursor, and the cursor for the next page.
-///
-/// A cursor is the sort key and path of the previous row, such as `-3,-1,0/locks/a`. It stays valid if that row is deleted. Lists sorted
-/// by path have no key.
-pub(super) fn page<'a>(
-    positions: &'a [ListPosition],
-    after: Option<&str>,
-    limit: usize,
-) -> Result<(&'a [ListPosition], Option<String>), Problem> {
-    let start = match after {
-        None => 0,
-        Some(cursor) => {
-            let (key, path) = cursor.split_at(cursor.find('/').unwrap_or(0));
-            let path = parse_path(path)?;
-            let key: Vec<i64> = key
-                .split(',')
-                .filter_map(|number| number.parse().ok())
-                .collect();
-
-            let current_key = || {
-                positions
-                    .iter()
-                    .find(|(_, listed)| *listed == path)
-                    .map_or([0; 3], |(key, _)| *key)
-            };
-            let last = (key.try_into().unwrap_or_else(|_| current_key()), path);
-            positions.partition_point(|position| *position <= last)
-        }
+    let after = parameters.cursor()?;
+    let query = LocksQuery {
+        list: parameters.query(after.as_ref())?,
+        max_holders: LISTED_MEMBERS,
+        max_waiters: LISTED_MEMBERS,
     };
 
-    let end = positions.len().min(start + limit);
-    let next = positions[start..end]
-        .last()
-        .filter(|_| end < positions.len())
-        .map(|(key, path)| match key {
-            [0, 0, 0] => path.to_string(),
-            [first, second, third] => format!("{first},{second},{third}{path}"),
-        });
-    Ok((&positions[start..end], next))
+    if parameters.at.is_none() {
+        cluster.request_sessions();
+    }
+    let revision = cluster.revision_at(parameters.at).await?;
+    let page = revision.get(&query);
+
+    let now = parameters.at.unwrap_or_else(clock::now);
+    Ok(page_body(revision.id(), page, |lock| {
+        LockBody::at(lock, now)
+    }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct LockQuery {
+pub(super) struct LockParameters {
     path: String,
     at: Option<Timestamp>,
 }
@@ -105,78 +98,29 @@ pub(super) struct LockQuery {
 /// One lock with all its members.
 pub(super) async fn get(
     cluster: VisibleCluster,
-    Query(LockQuery { path, at }): Query<LockQuery>,
+    Query(LockParameters { path, at }): Query<LockParameters>,
 ) -> Result<Json<LockBody>, Problem> {
     let path = parse_path(&path)?;
     let no_lock = || Problem::from(cluster.missing_lock(&path));
 
     // Don't query watches unless the path is a lock.
-    cluster
-        .revision_at(at)
-        .await?
-        .lock(&path, 0)
-        .ok_or_else(no_lock)?;
+    if !cluster.revision_at(at).await?.get(&IsLockQuery(&path)) {
+        return Err(no_lock());
+    }
 
     let revision = cluster.revision_with_watches(&path, at).await?;
-    let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
-    let (remedies, cures) = revision.remedies(&path);
+    let detail = revision.get(&LockQuery {
+        path: &path,
+        max_members: usize::MAX,
+    });
 
-    Ok(Json(LockBody {
-        detection_reason: revision.lock_detection_reason(&path),
-        remedies: Some(remedies),
-        cures: Some(cures),
-        ..LockBody::at(lock, at.unwrap_or_else(clock::now))
-    }))
+    let body = LockBody::of_detail(detail, at.unwrap_or_else(clock::now));
+    body.map(Json).ok_or_else(no_lock)
 }
 
 pub(super) async fn deadlocks(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,
 ) -> Result<Json<Vec<Deadlock>>, Problem> {
-    Ok(Json(cluster.revision_at(at).await?.deadlocks()))
-}
-
-#[cfg(test)]
-mod tests {
-    use zooscope_protocol::ZnodePath;
-
-    use super::*;
-
-    #[test]
-    fn page_continues_after_a_deleted_row() {
-        let position = |key, path| ([key, 0, 0], ZnodePath::parse(path).unwrap());
-        for rows in [
-            [
-                position(-9, "/c"),
-                position(-5, "/a"),
-                position(-5, "/d"),
-                position(7, "/b"),
-            ],
-            [
-                position(0, "/a"),
-                position(0, "/b"),
-                position(0, "/c"),
-                position(0, "/d"),
-            ],
-        ] {
-            let (first, next) = page(&rows, None, 2).unwrap();
-            assert_eq!(first, &rows[..2]);
-            assert_eq!(page(&rows, next.as_deref(), 2).unwrap(), (&rows[2..], None));
-
-            let without = [rows[0].clone(), rows[2].clone(), rows[3].clone()];
-            assert_eq!(
-                page(&without, next.as_deref(), 2).unwrap(),
-                (&rows[2..], None)
-            );
-
-            let path = rows[1].1.as_str();
-            assert_eq!(
-                page(&rows, Some(path), 2).unwrap().0,
-                &rows[2..],
-                "a path is a cursor, too"
-            );
-        }
-
-        assert!(page(&[], Some("nowhere"), 2).is_err());
-    }
+    Ok(Json(cluster.revision_at(at).await?.get(&DeadlocksQuery)))
 }

@@ -11,19 +11,24 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use zooscope_cluster::MirrorStats;
+use zooscope_model::views::{Statistics, StatisticsQuery};
 use zooscope_protocol::codec::json_name;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::view::{
+    DeadlocksQuery, ListQuery, LocksQuery, SeveritiesQuery, StatusQuery,
+};
 use zooscope_protocol::{PathPattern, Role, Timestamp};
 
 use super::Problem;
 use super::extractors::accepts;
 use crate::app::{App, VisibleCluster};
 use crate::auth::Principal;
+use crate::auth::visibility::VisibleRevision;
 use crate::metrics::Labels;
 use crate::{COMMIT, VERSION, clock};
 
@@ -239,194 +244,200 @@ impl Collector for Gauges {
 }
 
 fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
-    let stats = cluster.stats();
     let revision = cluster.revision();
-    let statistics = revision.statistics();
-    let now = clock::now();
-
-    let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
-        let cluster = ("cluster", revision.info().name.as_str());
-        let labels = std::iter::once(&cluster)
-            .chain(labels)
-            .map(|(key, value)| (*key, (*value).to_owned()));
-        gauges.add(name, help, labels.collect(), value);
+    let mut gauges = ClusterGauges {
+        gauges,
+        cluster: revision.get(&StatusQuery).name,
+        now: clock::now(),
     };
 
-    let seconds = |millis: u64| millis as f64 / 1_000.0;
-    let age = |since: Timestamp| seconds(since.millis_until(now));
-    add(
-        "znodes",
-        "Znodes in the mirror",
-        &[],
-        statistics.znodes as f64,
-    );
-    add(
-        "live",
-        "Whether the mirror follows every change",
-        &[],
-        f64::from(u8::from(stats.is_live)),
-    );
-    add(
-        "revision",
-        "The newest revision of the mirror",
-        &[],
-        stats.revision.0 as f64,
-    );
+    gauges.add_mirror(cluster.stats());
+    gauges.add_statistics(&revision.get(&StatisticsQuery));
+    gauges.add_problems(cluster, &revision);
+    if !paths.is_empty() {
+        gauges.add_paths(&revision, paths);
+    }
+}
 
-    if let Some(millis) = stats.stale_ms {
-        add(
-            "stale_seconds",
-            "How long ago ZooKeeper last answered",
-            &[],
-            seconds(millis),
+/// Adds gauges with the label of one cluster.
+struct ClusterGauges<'a> {
+    gauges: &'a mut Gauges,
+    cluster: String,
+    now: Timestamp,
+}
+
+impl ClusterGauges<'_> {
+    fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
+        self.add_with(&[], name, help, value);
+    }
+
+    fn add_with(
+        &mut self,
+        labels: &[(&'static str, &str)],
+        name: &'static str,
+        help: &'static str,
+        value: f64,
+    ) {
+        let mut all = vec![("cluster", self.cluster.clone())];
+        all.extend(
+            labels
+                .iter()
+                .map(|(key, value)| (*key, (*value).to_owned())),
+        );
+        self.gauges.add(name, help, all, value);
+    }
+
+    /// In seconds. 0 for `None`.
+    fn age(&self, since: Option<Timestamp>) -> f64 {
+        since.map_or(0.0, |since| seconds(since.millis_until(self.now)))
+    }
+
+    fn add_mirror(&mut self, stats: MirrorStats) {
+        self.add(
+            "live",
+            "Whether the mirror follows every change",
+            f64::from(u8::from(stats.is_live)),
+        );
+        self.add(
+            "revision",
+            "The newest revision of the mirror",
+            stats.revision.0 as f64,
+        );
+
+        if let Some(millis) = stats.stale_ms {
+            self.add(
+                "stale_seconds",
+                "How long ago ZooKeeper last answered",
+                seconds(millis),
+            );
+        }
+        if let Some(millis) = stats.scan_ms {
+            self.add(
+                "scan_seconds",
+                "How long the last read of the whole tree took",
+                seconds(millis),
+            );
+        }
+    }
+
+    fn add_statistics(&mut self, statistics: &Statistics) {
+        self.add("znodes", "Znodes in the mirror", statistics.znodes as f64);
+
+        for ((kind, state), count) in &statistics.locks {
+            self.add_with(
+                &[("kind", &json_name(kind)), ("state", state)],
+                "locks",
+                "Locks that are contended, held or free",
+                f64::from(*count),
+            );
+        }
+
+        self.add(
+            "waiters",
+            "Clients that wait for a lock",
+            f64::from(statistics.waiters),
+        );
+        self.add(
+            "lock_longest_wait_seconds",
+            "The longest current wait for a lock",
+            self.age(statistics.waiting_since),
+        );
+
+        self.add("queues", "Queues", f64::from(statistics.queues));
+        self.add(
+            "queue_items",
+            "Items in all queues",
+            statistics.items as f64,
         );
     }
 
-    if let Some(millis) = stats.scan_ms {
-        add(
-            "scan_seconds",
-            "How long the last read of the whole tree took",
-            &[],
-            seconds(millis),
+    fn add_problems(&mut self, cluster: &VisibleCluster, revision: &VisibleRevision) {
+        let deadlocks = revision.get(&DeadlocksQuery);
+        let confirmed = deadlocks.iter().filter(|deadlock| deadlock.confirmed);
+        self.add(
+            "deadlocks",
+            "Groups of sessions that wait for each other",
+            confirmed.count() as f64,
+        );
+
+        for findings in revision.get(&SeveritiesQuery) {
+            let severity = json_name(&findings.severity);
+            self.add_with(
+                &[("code", findings.code.into()), ("severity", &severity)],
+                "findings",
+                "Problems of locks, queues and sessions",
+                f64::from(findings.count),
+            );
+        }
+
+        let incidents = cluster.incidents();
+        let open = incidents.iter().filter(|incident| incident.until.is_none());
+        self.add(
+            "open_incidents",
+            "Problems that have lasted for some time",
+            open.count() as f64,
         );
     }
 
-    for ((kind, state), count) in &statistics.locks {
-        let kind = json_name(kind);
-        let labels = [("kind", kind.as_str()), ("state", *state)];
-        add(
-            "locks",
-            "Locks that are contended, held or free",
-            &labels,
-            f64::from(*count),
-        );
-    }
+    /// Adds series for the worst locks and queues that match a pattern.
+    fn add_paths(&mut self, revision: &VisibleRevision, paths: &[PathPattern]) {
+        let paths = Some(paths);
+        let locks = revision.get(&LocksQuery {
+            list: ListQuery {
+                paths,
+                ..ListQuery::first("", LockSort::Blocked, MAX_PATHS)
+            },
+            max_holders: 0,
+            max_waiters: 0,
+        });
+        let queues = revision.get(&ListQuery {
+            paths,
+            ..ListQuery::first("", QueueSort::Oldest, MAX_PATHS)
+        });
 
-    add(
-        "waiters",
-        "Clients that wait for a lock",
-        &[],
-        f64::from(statistics.waiters),
-    );
-
-    let longest = statistics.waiting_since.map_or(0.0, age);
-    add(
-        "lock_longest_wait_seconds",
-        "The longest current wait for a lock",
-        &[],
-        longest,
-    );
-    add("queues", "Queues", &[], f64::from(statistics.queues));
-    add(
-        "queue_items",
-        "Items in all queues",
-        &[],
-        statistics.items as f64,
-    );
-
-    let deadlocks = revision
-        .deadlocks()
-        .iter()
-        .filter(|deadlock| deadlock.confirmed)
-        .count();
-    add(
-        "deadlocks",
-        "Groups of sessions that wait for each other",
-        &[],
-        deadlocks as f64,
-    );
-
-    let mut findings = BTreeMap::new();
-    for finding in revision.all_findings() {
-        *findings
-            .entry((finding.code(), finding.severity))
-            .or_insert(0_u32) += 1;
-    }
-
-    for ((code, severity), count) in findings {
-        let severity = json_name(&severity);
-        let labels = [("code", code.into()), ("severity", severity.as_str())];
-        add(
-            "findings",
-            "Problems of locks, queues and sessions",
-            &labels,
-            f64::from(count),
-        );
-    }
-
-    let incidents = cluster.incidents();
-    let open = incidents
-        .iter()
-        .filter(|incident| incident.until.is_none())
-        .count();
-    add(
-        "open_incidents",
-        "Problems that have lasted for some time",
-        &[],
-        open as f64,
-    );
-
-    if paths.is_empty() {
-        return;
-    }
-
-    let mut locks = revision.lock_positions("", LockSort::Blocked);
-    let mut queues = revision.queue_positions("", QueueSort::Oldest);
-    for positions in [&mut locks, &mut queues] {
-        positions.retain(|(_, path)| paths.iter().any(|pattern| pattern.matches(path)));
-    }
-
-    let left_out = locks.len().saturating_sub(MAX_PATHS) + queues.len().saturating_sub(MAX_PATHS);
-    add(
-        "series_left_out",
-        "Locks and queues beyond the limit of series",
-        &[],
-        left_out as f64,
-    );
-
-    for lock in locks
-        .iter()
-        .take(MAX_PATHS)
-        .filter_map(|(_, path)| revision.lock(path, 0))
-    {
-        let labels = [("path", lock.path.as_str())];
-        add(
-            "lock_waiters",
-            "Clients that wait for this lock",
-            &labels,
-            f64::from(lock.waiter_count),
+        let left_out = |total: u32| (total as usize).saturating_sub(MAX_PATHS);
+        self.add(
+            "series_left_out",
+            "Locks and queues beyond the limit of series",
+            (left_out(locks.total) + left_out(queues.total)) as f64,
         );
 
-        let held = lock.held_since.map_or(0.0, age);
-        add(
-            "lock_held_seconds",
-            "How long the first holder has held this lock",
-            &labels,
-            held,
-        );
-    }
+        for lock in locks.rows {
+            let labels = [("path", lock.path.as_str())];
+            self.add_with(
+                &labels,
+                "lock_waiters",
+                "Clients that wait for this lock",
+                f64::from(lock.waiter_count),
+            );
+            self.add_with(
+                &labels,
+                "lock_held_seconds",
+                "How long the first holder has held this lock",
+                self.age(lock.held_since),
+            );
+        }
 
-    for queue in queues
-        .iter()
-        .take(MAX_PATHS)
-        .filter_map(|(_, path)| revision.queue(path))
-    {
-        let labels = [("path", queue.path.as_str())];
-        add(
-            "queue_depth",
-            "Items in this queue",
-            &labels,
-            f64::from(queue.depth),
-        );
-
-        let oldest = queue.oldest.map_or(0.0, age);
-        add(
-            "queue_oldest_seconds",
-            "The age of the oldest item in this queue",
-            &labels,
-            oldest,
-        );
+        for queue in queues.rows {
+            let labels = [("path", queue.path.as_str())];
+            self.add_with(
+                &labels,
+                "queue_depth",
+                "Items in this queue",
+                f64::from(queue.depth),
+            );
+            self.add_with(
+                &labels,
+                "queue_oldest_seconds",
+                "The age of the oldest item in this queue",
+                self.age(queue.oldest),
+            );
+        }
     }
+}
+
+fn seconds(millis: u64) -> f64 {
+    millis as f64 / 1_000.0
 }
 
 #[cfg(test)]

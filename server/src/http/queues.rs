@@ -5,52 +5,48 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::view::{ItemStart, QueueQuery};
 use zooscope_protocol::{Item, ZnodePath};
 
 use super::Problem;
 use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
-use super::locks::{ListQuery, page};
+use super::locks::{ListParameters, page_body};
 use crate::clock;
 
 pub(super) async fn list(
     cluster: VisibleCluster,
-    Query(query): Query<ListQuery<QueueSort>>,
+    Query(parameters): Query<ListParameters<QueueSort>>,
 ) -> Result<Json<Page<QueueBody>>, Problem> {
-    let limit = parse_limit(query.limit, 500)?;
-    let revision = cluster.revision_at(query.at).await?;
-    let positions = revision.queue_positions(&query.q, query.sort);
-    let (page, next) = page(&positions, query.after.as_deref(), limit)?;
-    let now = query.at.unwrap_or_else(clock::now);
-    let queues = page.iter().filter_map(|(_, path)| revision.queue(path));
+    let after = parameters.cursor()?;
+    let query = parameters.query(after.as_ref())?;
 
-    Ok(Json(Page {
-        revision: revision.id(),
-        total: positions.len() as u64,
-        items: queues.map(|queue| QueueBody::at(queue, now)).collect(),
-        next,
+    let revision = cluster.revision_at(parameters.at).await?;
+    let page = revision.get(&query);
+
+    let now = parameters.at.unwrap_or_else(clock::now);
+    Ok(page_body(revision.id(), page, |queue| {
+        QueueBody::at(queue, now)
     }))
 }
 
 pub(super) async fn get(
     cluster: VisibleCluster,
-    Query(PathQuery { path: text }): Query<PathQuery>,
+    Query(PathQuery { path }): Query<PathQuery>,
 ) -> Result<Json<QueueBody>, Problem> {
-    let path = parse_path(&text)?;
-    let revision = cluster.revision();
-    let queue = revision
-        .queue(&path)
-        .ok_or_else(|| no_queue(&cluster, &path))?;
-    let detection_reason = revision.queue_detection_reason(&path);
+    let path = parse_path(&path)?;
+    let detail = cluster.revision().get(&QueueQuery {
+        path: &path,
+        start: ItemStart::Index(0),
+        limit: 0,
+    });
 
-    Ok(Json(QueueBody {
-        detection_reason,
-        ..QueueBody::at(queue, clock::now())
-    }))
+    let body = QueueBody::of_detail(detail, clock::now());
+    body.map(Json).ok_or_else(|| no_queue(&cluster, &path))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ItemsQuery {
+pub(super) struct ItemsParameters {
     path: String,
     after: Option<String>,
     limit: Option<u32>,
@@ -59,16 +55,24 @@ pub(super) struct ItemsQuery {
 /// A page of a queue's items in the order that consumers take them. `after` is the name of the last item of the page before.
 pub(super) async fn items(
     cluster: VisibleCluster,
-    Query(query): Query<ItemsQuery>,
+    Query(query): Query<ItemsParameters>,
 ) -> Result<Json<Page<Item>>, Problem> {
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 100)?;
-    let revision = cluster.revision();
-    let queue = revision
-        .queue(&path)
-        .ok_or_else(|| no_queue(&cluster, &path))?;
+    let start = query
+        .after
+        .as_deref()
+        .map_or(ItemStart::Index(0), ItemStart::After);
 
-    let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
+    let revision = cluster.revision();
+    let detail = revision.get(&QueueQuery {
+        path: &path,
+        start,
+        limit: limit + 1,
+    });
+    let queue = detail.queue.ok_or_else(|| no_queue(&cluster, &path))?;
+
+    let mut items = detail.items;
     let has_more = items.len() > limit;
     items.truncate(limit);
 

@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use zooscope_model::views::TrialQuery;
 use zooscope_model::{DeclarationError, DeclaredRecipe, built_in_recipes};
 use zooscope_protocol::Declaration;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
@@ -50,11 +51,12 @@ pub(super) async fn try_out(
         context.name(),
     )?;
 
-    let (declared, toml) = validate(declaration)?;
+    let toml = validate(&declaration)?;
     let revision = context.visible().revision();
 
     // Searching a large tree takes a while, and must not delay other requests.
-    let trial = tokio::task::spawn_blocking(move || revision.trial(declared, toml));
+    let trial =
+        tokio::task::spawn_blocking(move || revision.get(&TrialQuery { declaration, toml }));
     trial
         .await
         .map_err(|error| internal_error(&error))?
@@ -62,10 +64,11 @@ pub(super) async fn try_out(
         .map_err(bad_recipe)
 }
 
-/// Returns the checked declaration, and its text for a configuration file.
-fn validate(declaration: Declaration) -> Result<(DeclaredRecipe, String), Problem> {
+/// Checks a declaration, and returns its text for a configuration file.
+fn validate(declaration: &Declaration) -> Result<String, Problem> {
     let toml = to_toml(vec![declaration.clone()]).map_err(|error| internal_error(&error))?;
-    Ok((DeclaredRecipe::new(declaration).map_err(bad_recipe)?, toml))
+    DeclaredRecipe::new(declaration.clone()).map_err(bad_recipe)?;
+    Ok(toml)
 }
 
 /// Saves a declaration. It applies to all clusters, also after a restart.
@@ -74,7 +77,7 @@ pub(super) async fn create(
     principal: Principal,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let (_, toml) = validate(declaration.clone())?;
+    let toml = validate(&declaration)?;
     let detail = AuditDetail::RecipeSaved {
         name: Verbatim::new(&declaration.name),
         toml: Verbatim::new(toml),
@@ -89,7 +92,7 @@ pub(super) async fn replace(
     Path(name): Path<String>,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let (_, toml) = validate(declaration.clone())?;
+    let toml = validate(&declaration)?;
     let detail = AuditDetail::RecipeChanged {
         name: Verbatim::new(&name),
         toml: Verbatim::new(toml),

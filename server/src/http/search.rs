@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::runtime::Handle;
 use zooscope_model::SearchQuery;
+use zooscope_model::views::SearchPageQuery;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::search::SearchPage;
@@ -15,6 +16,7 @@ use zooscope_protocol::{AuthMode, ZnodePath};
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::ClusterContext;
+use crate::clock;
 
 const MAX_QUERY_BYTES: usize = 1024;
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(250);
@@ -75,13 +77,14 @@ pub(super) async fn search(
 
         let revision = cluster.revision();
         let deadline = Instant::now() + MAX_SEARCH_TIME;
-        Ok(Json(revision.search(
-            &query,
-            after.as_ref(),
+        Ok(Json(revision.get(&SearchPageQuery {
+            query: &query,
+            after: after.as_ref(),
             limit,
-            || Instant::now() >= deadline,
-            read_data,
-        )))
+            now: clock::now(),
+            is_time_up: &|| Instant::now() >= deadline,
+            read_data: &read_data,
+        })))
     });
 
     search

@@ -7,8 +7,10 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::session::SessionSource;
-use zooscope_protocol::view::{FindingList, SessionDetail, WaitGraph};
-use zooscope_protocol::{Content, FindingCode, SessionId, Timestamp, View};
+use zooscope_protocol::view::{
+    FindingList, FindingsQuery, SessionQuery, SessionsQuery, SourcesQuery, WaitGraph, WaitsQuery,
+};
+use zooscope_protocol::{FindingCode, SessionId, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
@@ -16,7 +18,7 @@ use crate::clock;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ListQuery {
+pub(super) struct ListParameters {
     #[serde(default)]
     q: String,
     limit: Option<u32>,
@@ -26,33 +28,20 @@ pub(super) struct ListQuery {
 /// The sessions that own an ephemeral znode, those that block the most first.
 pub(super) async fn list(
     cluster: VisibleCluster,
-    Query(ListQuery {
-        q: query,
-        limit,
-        at,
-    }): Query<ListQuery>,
+    Query(ListParameters { q, limit, at }): Query<ListParameters>,
 ) -> Result<Json<Vec<ClientSessionBody>>, Problem> {
-    let view = View::Sessions {
-        query,
-        limit: parse_limit(limit, 500)? as u32,
-    };
-    let sessions = match cluster.revision_with_sessions(at).await?.view(&view) {
-        Content::Sessions(list) => list.rows,
-        _ => Vec::new(),
-    };
+    let limit = parse_limit(limit, 500)?;
+    let revision = cluster.revision_with_sessions(at).await?;
+    let list = revision.get(&SessionsQuery { text: &q, limit });
 
     let now = at.unwrap_or_else(clock::now);
-    Ok(Json(
-        sessions
-            .into_iter()
-            .map(|session| ClientSessionBody::at(session, now))
-            .collect(),
-    ))
+    let body = |session| ClientSessionBody::at(session, now);
+    Ok(Json(list.rows.into_iter().map(body).collect()))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct SessionQuery {
+pub(super) struct SessionParameters {
     session: String,
     at: Option<Timestamp>,
 }
@@ -60,7 +49,7 @@ pub(super) struct SessionQuery {
 /// One session with its locks and ephemeral znodes.
 pub(super) async fn get(
     cluster: VisibleCluster,
-    Query(SessionQuery { session, at }): Query<SessionQuery>,
+    Query(SessionParameters { session, at }): Query<SessionParameters>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
     let session =
         session
@@ -69,11 +58,9 @@ pub(super) async fn get(
                 name: Verbatim::new("session"),
                 error: Verbatim::new(error.to_string()),
             })?;
-    let view = View::Session { session };
-    let detail = match cluster.revision_with_sessions(at).await?.view(&view) {
-        Content::Session(detail) => detail,
-        _ => SessionDetail::default(),
-    };
+
+    let revision = cluster.revision_with_sessions(at).await?;
+    let detail = revision.get(&SessionQuery(session));
 
     let unknown = || Problem::from(ReadRefusal::NoSuchSession { session });
 
@@ -84,30 +71,21 @@ pub(super) async fn get(
 
 /// How each server answered when it was asked for its sessions.
 pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionSource>>, Problem> {
-    Ok(Json(
-        cluster
-            .revision_with_sessions(None)
-            .await?
-            .session_sources()
-            .to_vec(),
-    ))
+    let revision = cluster.revision_with_sessions(None).await?;
+    Ok(Json(revision.get(&SourcesQuery)))
 }
 
 pub(super) async fn waits(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,
 ) -> Result<Json<WaitGraph>, Problem> {
-    Ok(Json(
-        match cluster.revision_with_sessions(at).await?.view(&View::Waits) {
-            Content::Waits(graph) => graph,
-            _ => WaitGraph::default(),
-        },
-    ))
+    let revision = cluster.revision_with_sessions(at).await?;
+    Ok(Json(revision.get(&WaitsQuery)))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct FindingsQuery {
+pub(super) struct FindingsParameters {
     code: Option<FindingCode>,
     limit: Option<u32>,
     at: Option<Timestamp>,
@@ -116,8 +94,9 @@ pub(super) struct FindingsQuery {
 /// The findings, the worst first.
 pub(super) async fn findings(
     cluster: VisibleCluster,
-    Query(FindingsQuery { code, limit, at }): Query<FindingsQuery>,
+    Query(FindingsParameters { code, limit, at }): Query<FindingsParameters>,
 ) -> Result<Json<FindingList>, Problem> {
     let limit = parse_limit(limit, 500)?;
-    Ok(Json(cluster.revision_at(at).await?.findings(code, limit)))
+    let revision = cluster.revision_at(at).await?;
+    Ok(Json(revision.get(&FindingsQuery { code, limit })))
 }

@@ -6,10 +6,11 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::Record;
-use zooscope_model::views::ChildPage;
+use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::view::{ChildPage, ChildPageQuery};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{Bytes, ChildRange, Node, ZnodePath};
 
@@ -24,7 +25,7 @@ const MAX_VALUES: usize = 1_000;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NodeQuery {
+pub(super) struct NodeParameters {
     path: String,
     bytes: Option<usize>,
 }
@@ -32,7 +33,7 @@ pub(super) struct NodeQuery {
 /// A znode with the first `bytes` bytes of its data.
 pub(super) async fn node(
     cluster: VisibleCluster,
-    Query(NodeQuery { path, bytes }): Query<NodeQuery>,
+    Query(NodeParameters { path, bytes }): Query<NodeParameters>,
 ) -> Result<Json<Node>, Problem> {
     let path = parse_path(&path)?;
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
@@ -88,7 +89,7 @@ pub(super) async fn values(
 ) -> Result<Json<Vec<ZnodeValue>>, Problem> {
     let path = parse_path(&path)?;
     let revision = cluster.revision();
-    let exists = revision.record(&path).is_some();
+    let exists = revision.get(&StoredQuery(&path)).is_some();
     let values = cluster.earlier_values(&path);
     if exists && !revision.visibility().can_see_data(&path) {
         return Err(masked(&path));
@@ -125,7 +126,7 @@ async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, P
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ChildrenQuery {
+pub(super) struct ChildrenParameters {
     path: String,
     #[serde(default)]
     q: String,
@@ -139,11 +140,11 @@ pub(super) struct ChildrenQuery {
 
 pub(super) async fn children(
     cluster: VisibleCluster,
-    Query(query): Query<ChildrenQuery>,
+    Query(query): Query<ChildrenParameters>,
 ) -> Result<Json<ChildrenBody>, Problem> {
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 500)? as u32;
-    let ChildrenQuery {
+    let ChildrenParameters {
         q,
         sort,
         values,
@@ -159,7 +160,10 @@ pub(super) async fn children(
 
     let revision = cluster.revision();
     let found = revision
-        .children_after(&range, after.as_deref())
+        .get(&ChildPageQuery {
+            range: &range,
+            after: after.as_deref(),
+        })
         .ok_or_else(|| no_node(&range.path))?;
     let ChildPage {
         total,

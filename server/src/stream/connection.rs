@@ -297,8 +297,8 @@ impl Connection<'_> {
                 .await
             {
                 Ok(revision) => {
-                    let (revision, view) =
-                        (revision.id(), SharedView::new(revision.view(&view), None));
+                    let view = SharedView::new(revision.get(&view), None);
+                    let revision = revision.id();
                     self.send_updates(&[Update::Snapshot { id, revision, view }])
                         .await?;
                 }

@@ -275,7 +275,7 @@ impl ViewCache {
             return (cached.revision, cached.view.clone());
         }
 
-        let content = revision.view(view);
+        let content = revision.get(view);
         let mut views = self.views.lock();
         if views.len() >= Self::MAX_VIEWS {
             views.clear();

@@ -1,8 +1,10 @@
 //! Files that are written and read again, compared with the revisions that were recorded.
 
-use zooscope_model::{Record, RecordedChanges, Revision, Tree, view_content, views};
+use zooscope_model::views::Query;
+use zooscope_model::{Record, RecordedChanges, Revision, Tree, views};
 use zooscope_protocol::history::{Direction, RecordedContender};
 use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };
@@ -107,8 +109,8 @@ fn file_describes_each_recorded_moment() {
             },
         ] {
             assert_eq!(
-                view_content(&rebuilt, view),
-                view_content(live, view),
+                view.answer(&rebuilt, &Unrestricted),
+                view.answer(live, &Unrestricted),
                 "{view:?} at {}",
                 live.at
             );

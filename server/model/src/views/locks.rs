@@ -5,14 +5,70 @@ use std::collections::BTreeSet;
 use zooscope_protocol::fact::{Excerpt, Statement};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::DetectionReason;
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{
+    IsLockQuery, ListPage, LockDetail, LockQuery, LocksQuery, MemberQuery,
+};
 use zooscope_protocol::{Finding, FindingFact, Lock, Member, MemberState, Severity, ZnodePath};
 
-use super::ListPosition;
+use super::list::{ListPosition, page};
+use super::{Query, remedies};
 use crate::directory_findings::lock_finding;
 use crate::holders::{HolderRule, lease_end};
 use crate::members::Directory;
 use crate::recipes::DetectedLock;
 use crate::revision::Revision;
+
+impl Query for LocksQuery<'_> {
+    type Answer = ListPage<Lock>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let positions = lock_positions(revision, self.list.text, self.list.sort);
+
+        page(&self.list, positions, |path| {
+            let mut lock = lock(revision, path, self.max_holders.max(self.max_waiters))?;
+            lock.holders.truncate(self.max_holders);
+            lock.waiters.truncate(self.max_waiters);
+            Some(lock)
+        })
+    }
+}
+
+impl Query for LockQuery<'_> {
+    type Answer = LockDetail;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let Some(mut lock) = lock(revision, self.path, self.max_members) else {
+            return LockDetail::default();
+        };
+        let (remedies, cures) = remedies(revision, self.path);
+
+        LockDetail {
+            holders: std::mem::take(&mut lock.holders),
+            waiters: std::mem::take(&mut lock.waiters),
+            lock: Some(Box::new(lock)),
+            detection_reason: lock_detection_reason(revision, self.path),
+            remedies,
+            cures,
+        }
+    }
+}
+
+impl Query for IsLockQuery<'_> {
+    type Answer = bool;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        revision.lock(self.0).is_some() && revision.full().directory(self.0).is_some()
+    }
+}
+
+impl Query for MemberQuery<'_> {
+    type Answer = Option<Member>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        lock_member(revision, self.lock, self.member)
+    }
+}
 
 /// How a lock was recognised. `None` if there is none at the path.
 pub fn lock_detection_reason(
@@ -121,7 +177,7 @@ pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<Znode
 }
 
 /// The sorted positions of the locks that match: the path, an identity or a session contains the query, ignoring case.
-pub fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<ListPosition> {
+fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<ListPosition> {
     let query = query.to_lowercase();
     let locks = revision
         .locks()

@@ -4,17 +4,36 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::Overview;
-use zooscope_protocol::{Finding, FindingScope, Lock, LockKind, Queue, Severity, ZnodePath};
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, StatusQuery};
+use zooscope_protocol::{
+    ClusterInfo, Finding, FindingScope, Lock, LockKind, Queue, Severity, ZnodePath,
+};
 
 use super::queues::item_count;
-use super::{deadlocks, finding_counts, lock, queue, queue_paths};
+use super::{Query, deadlocks, lock, queue, queue_paths};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
-pub const MAX_OVERVIEW_FINDINGS: usize = 20;
+const MAX_FINDINGS: usize = 20;
 
-pub fn overview(revision: &Revision) -> Overview {
+impl Query for StatusQuery {
+    type Answer = ClusterInfo;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        revision.info.clone()
+    }
+}
+
+impl Query for OverviewQuery {
+    type Answer = Overview;
+
+    fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer {
+        overview(revision, reader)
+    }
+}
+
+fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     const MAX_ROWS: usize = 10;
 
     let catalog = &revision.catalog;
@@ -86,19 +105,20 @@ pub fn overview(revision: &Revision) -> Overview {
     let blocked = contended
         .iter()
         .map(|(path, lock)| revision.waiter_count(path, lock));
+    let query = FindingsQuery {
+        code: None,
+        limit: MAX_FINDINGS,
+    };
+    let listed = query.answer(revision, reader);
+
     Overview {
         locks: saturating_u32(revision.locks().count()),
         contended: saturating_u32(contended.len()),
         waiter_count: blocked.fold(0, u32::saturating_add),
         queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
         items: item_count(revision),
-        findings: findings
-            .all
-            .iter()
-            .take(MAX_OVERVIEW_FINDINGS)
-            .cloned()
-            .collect(),
-        finding_counts: finding_counts(&findings.all),
+        findings: listed.rows,
+        finding_counts: listed.counts,
         top_locks,
         top_queues,
         deadlocks,

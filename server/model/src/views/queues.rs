@@ -4,14 +4,46 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DetectionReason;
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
 use zooscope_protocol::{Item, Queue, ZnodePath};
 
-use super::ListPosition;
+use super::Query;
+use super::list::{ListPosition, page};
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::{Name, Tree, Znode};
+
+impl Query for QueuesQuery<'_> {
+    type Answer = ListPage<Queue>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let positions = queue_positions(revision, self.text, self.sort);
+        page(self, positions, |path| queue(revision, path))
+    }
+}
+
+impl Query for QueueQuery<'_> {
+    type Answer = QueueDetail;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let Self { path, start, limit } = *self;
+        let (start, items) = match start {
+            ItemStart::Index(index) if limit == 0 => (index, None),
+            ItemStart::Index(index) => (index, items(revision, path, index as usize, limit)),
+            ItemStart::After(name) => (0, items_after(revision, path, Some(name), limit)),
+        };
+
+        QueueDetail {
+            queue: queue(revision, path).map(Box::new),
+            start,
+            items: items.unwrap_or_default(),
+            detection_reason: queue_detection_reason(revision, path),
+        }
+    }
+}
 
 /// How a queue was recognised. `None` if there is none at the path.
 pub fn queue_detection_reason(
@@ -101,7 +133,7 @@ pub fn queue_paths(revision: &Revision, query: &str, sort: QueueSort) -> Vec<Zno
 }
 
 /// The sorted positions of the queues whose path contains the query, ignoring case.
-pub fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ListPosition> {
+fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ListPosition> {
     let query = query.to_lowercase();
     let paths = revision
         .queues()

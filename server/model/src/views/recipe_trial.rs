@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::recipe::{RecipeTrial, TrialMatch};
+use zooscope_protocol::recipe::{Declaration, RecipeTrial, TrialMatch};
+use zooscope_protocol::redact::{Reader, Redact};
 
+use super::Query;
 use super::znodes::recipe;
 use crate::members::{
     DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes,
@@ -12,6 +14,28 @@ use crate::members::{
 use crate::recipes::{Detection, detect};
 use crate::revision::Revision;
 use crate::{saturating_u32, set_entry};
+
+/// The locks and queues that a declaration would recognise.
+#[derive(Debug, Clone)]
+pub struct TrialQuery {
+    pub declaration: Declaration,
+    /// The declaration as it is written in the configuration. It is copied into the answer.
+    pub toml: String,
+}
+
+impl Query for TrialQuery {
+    type Answer = Result<RecipeTrial, DeclarationError>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let declared = DeclaredRecipe::new(self.declaration.clone())?;
+        trial(revision, declared, self.toml.clone())
+    }
+}
+
+/// It quotes only the declaration.
+impl Redact for DeclarationError {
+    fn redact(&mut self, _: &dyn Reader) {}
+}
 
 /// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
 /// configuration.

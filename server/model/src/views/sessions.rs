@@ -2,11 +2,41 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::view::{LockMembership, SessionDetail, SessionList};
-use zooscope_protocol::{Member, MemberState, Session, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{
+    LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
+};
+use zooscope_protocol::{
+    Member, MemberState, Session, SessionId, SessionSource, Timestamp, ZnodePath,
+};
 
+use super::Query;
 use crate::revision::Revision;
 use crate::saturating_u32;
+
+impl Query for SessionsQuery<'_> {
+    type Answer = SessionList;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        sessions(revision, self.text, self.limit)
+    }
+}
+
+impl Query for SessionQuery {
+    type Answer = SessionDetail;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        session(revision, self.0)
+    }
+}
+
+impl Query for SourcesQuery {
+    type Answer = Vec<SessionSource>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        revision.session_report.sources.clone()
+    }
+}
 
 /// The sessions with ephemeral znodes, the worst blockers first. The query matches the id, client, identity or a lock path, ignoring
 /// case.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::{LockKind, Timestamp};
 
+use super::Query;
 use super::queues::item_count;
 use crate::findings::contended_locks;
 use crate::revision::Revision;
@@ -20,6 +22,23 @@ pub struct Statistics {
     pub queues: u32,
     pub items: u64,
     pub znodes: u64,
+}
+
+/// Numbers about all locks and queues.
+#[derive(Debug, Clone, Copy)]
+pub struct StatisticsQuery;
+
+impl Query for StatisticsQuery {
+    type Answer = Statistics;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        statistics(revision)
+    }
+}
+
+/// It has no paths and no data.
+impl Redact for Statistics {
+    fn redact(&mut self, _: &dyn Reader) {}
 }
 
 pub fn statistics(revision: &Revision) -> Statistics {

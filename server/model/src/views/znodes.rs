@@ -1,13 +1,39 @@
 //! The views of one znode and of a range of its children.
 
-use zooscope_protocol::view::ChildList;
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery};
 use zooscope_protocol::znode::{ChildSort, PartOf};
 use zooscope_protocol::{Bytes, Child, ChildRange, Node, RecipeNames, ZnodePath};
 
+use super::Query;
 use crate::recipes::{DetectedRecipe, outer_directory};
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::Znode;
+
+impl Query for NodeQuery<'_> {
+    type Answer = Option<Node>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        node(revision, self.0)
+    }
+}
+
+impl Query for ChildRange {
+    type Answer = ChildList;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        children(revision, self)
+    }
+}
+
+impl Query for ChildPageQuery<'_> {
+    type Answer = Option<ChildPage>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        children_after(revision, self.range, self.after)
+    }
+}
 
 /// A znode from the mirror: its data may be truncated, and its ACL is not known.
 pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
@@ -88,18 +114,6 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
             .map(|(name, child)| child_row(revision, range, name, child))
             .collect(),
     }
-}
-
-/// Some of the children that match a query.
-#[derive(Debug)]
-pub struct ChildPage {
-    /// The number of all that match.
-    pub total: u64,
-    /// Their order, which may differ from the requested one.
-    pub sort: ChildSort,
-    pub rows: Vec<Child>,
-    /// The cursor of the next page.
-    pub next: Option<String>,
 }
 
 /// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.

@@ -10,8 +10,8 @@ use zooscope_protocol::{
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
-    after_seconds, assert_contains, at, client_report, expect_finding, find, findings, framed,
-    lock_at, with_tree,
+    after_seconds, assert_contains, at, client_report, expect_finding, find, finding_list,
+    findings, framed, lock_at, with_tree,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -65,7 +65,7 @@ fn add_past_contenders(zk: &mut TestTree, lock: &str, times: u32) {
 
 /// The revision one second later, or the same one if its findings do not depend on the time.
 fn one_second_later(revision: Revision) -> Revision {
-    views::findings(&revision, None, 0);
+    finding_list(&revision, None, 0);
     revision
         .tick(Timestamp(revision.at.0 + 1_000))
         .unwrap_or(revision)
@@ -662,13 +662,13 @@ fn counts_include_findings_of_all_codes() {
     zk.kazoo("/a", &[1, 1]);
     zk.kazoo("/b", &[2, 2]);
 
-    let list = views::findings(&zk.revision(), Some(FindingCode::ZxidWentBack), 9);
+    let list = finding_list(&zk.revision(), Some(FindingCode::ZxidWentBack), 9);
     assert_eq!(
         (list.total, list.rows.len(), list.counts[0].count),
         (0, 0, 2)
     );
 
-    let overview = views::overview(&zk.revision());
+    let overview = crate::support::overview(&zk.revision());
     assert_eq!(
         (overview.findings.len(), overview.finding_counts),
         (2, list.counts)

@@ -1,15 +1,15 @@
 //! Children of a lock's directory that its library did not create: findings, holders and allowed actions.
 
-use zooscope_model::{plan, views};
+use zooscope_model::plan;
 use zooscope_protocol::{
     Action, Confidence, Finding, FindingCode, Plan, Refusal, Severity, Target,
 };
 
 use crate::layout_tree::LayoutTree;
-use crate::support::{assert_contains, lock_at};
+use crate::support::{assert_contains, finding_list, lock_at};
 
 fn foreign(tree: &LayoutTree) -> Finding {
-    views::findings(&tree.0, Some(FindingCode::ForeignChild), 9)
+    finding_list(&tree.0, Some(FindingCode::ForeignChild), 9)
         .rows
         .remove(0)
 }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_model::{DeclaredRecipe, Record, Tree, view_content};
+use zooscope_model::{DeclaredRecipe, Record, Tree};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
 
 use crate::declared::declared_revision;
-use crate::support::{at, declaration, declarations, record};
+use crate::support::{at, declaration, declarations, record, view_content};
 
 fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
     let mut recipe = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use zooscope_model::{
-    Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, view_content, views,
-};
+use zooscope_model::{Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::znode::ChildSort;
@@ -16,7 +14,7 @@ use zooscope_protocol::{
     ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Timestamp, View, ZnodePath,
 };
 
-use crate::support::{all_locks, at, info, live_revision, record};
+use crate::support::{all_locks, at, info, live_revision, record, view_content};
 use crate::test_tree::TestTree;
 
 const UUIDS: [&str; 3] = [

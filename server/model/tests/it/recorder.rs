@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{
-    RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, view_content, views,
-};
+use zooscope_model::{RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
@@ -17,7 +15,7 @@ use zooscope_protocol::{
 
 use crate::fixture::{Fixture, fixture};
 use crate::restricted::NameRules;
-use crate::support::{at, declaration, declarations, lock_at, watches};
+use crate::support::{at, declaration, declarations, lock_at, view_content, watches};
 use crate::test_tree::{TestTree, guid, hex};
 
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;

@@ -13,8 +13,8 @@ use zooscope_protocol::{
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
-    after_seconds, assert_contains, at, client_report, codes, first_lock, incomplete, target,
-    watches, with_report, with_same_reports,
+    after_seconds, assert_contains, at, client_report, codes, finding_list, first_lock, incomplete,
+    target, watches, with_report, with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -643,7 +643,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     );
 
     let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
-    let found = views::findings(&stuck, Some(FindingCode::WatchesLater), 9).rows;
+    let found = finding_list(&stuck, Some(FindingCode::WatchesLater), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
 
     let (_, cures) = views::remedies(&stuck, &at("/l"));

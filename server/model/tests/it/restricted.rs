@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{Revision, Tree, TreeRules, view_content, views};
+use zooscope_model::{Revision, Tree, TreeRules, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, SessionId, Timestamp, ZnodePath};
 
 use crate::properties::{apply, assert_totals, change, path, views};
-use crate::support::{at, info, lock_at};
+use crate::support::{at, info, lock_at, view_content};
 use crate::test_tree::TestTree;
 
 /// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below them.
@@ -187,7 +187,7 @@ fn counts_leave_out_hidden_waiters() {
 
     let lock = lock_at(&restricted, "/l");
     assert_eq!((lock.waiter_count, lock.blocked_total), (1, 1));
-    assert_eq!(views::overview(&restricted).waiter_count, 1);
+    assert_eq!(crate::support::overview(&restricted).waiter_count, 1);
 
     let statistics = views::statistics(&restricted);
     assert_eq!(

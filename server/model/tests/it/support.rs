@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use zooscope_model::views::Query;
 use zooscope_model::{
     Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree, plan, views,
 };
@@ -9,6 +10,8 @@ use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::{Content, FindingList, FindingsQuery, Overview, OverviewQuery, View};
 use zooscope_protocol::{
     Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, FindingCode, Item, Lock,
     Plan, Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
@@ -170,12 +173,12 @@ pub(crate) fn try_plan(revision: &Revision, action: &Action) -> Result<Plan, Ref
 }
 
 pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
-    views::findings(revision, None, usize::MAX).rows
+    finding_list(revision, None, usize::MAX).rows
 }
 
 /// The only finding of a code, if there is one.
 pub(crate) fn find(revision: &Revision, code: FindingCode) -> Option<Finding> {
-    let mut found = views::findings(revision, Some(code), usize::MAX).rows;
+    let mut found = finding_list(revision, Some(code), usize::MAX).rows;
     assert!(found.len() < 2, "{found:?}");
     found.pop()
 }
@@ -247,4 +250,21 @@ pub(crate) fn assert_nothing_found(revision: &Revision) {
 #[track_caller]
 pub(crate) fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in {text:?}");
+}
+
+/// The content of a view for a reader who may see everything.
+pub(crate) fn view_content(revision: &Revision, view: &View) -> Content {
+    view.answer(revision, &Unrestricted)
+}
+
+pub(crate) fn overview(revision: &Revision) -> Overview {
+    OverviewQuery.answer(revision, &Unrestricted)
+}
+
+pub(crate) fn finding_list(
+    revision: &Revision,
+    code: Option<FindingCode>,
+    limit: usize,
+) -> FindingList {
+    FindingsQuery { code, limit }.answer(revision, &Unrestricted)
 }

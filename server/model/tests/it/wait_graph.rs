@@ -11,7 +11,7 @@ use zooscope_protocol::{
 };
 
 use crate::fixture::{Fixture, fixture};
-use crate::support::{after_seconds, assert_contains, at, client_report, lock_at};
+use crate::support::{after_seconds, assert_contains, at, client_report, finding_list, lock_at};
 use crate::test_tree::{TestTree, guid, hex};
 
 fn blocked_total(revision: &Revision, session: i64) -> u32 {
@@ -203,7 +203,7 @@ fn readers_waiting_to_write_are_deadlocked() {
 
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
-    let finding = views::findings(&after_seconds(now, 1), Some(FindingCode::Deadlock), 9)
+    let finding = finding_list(&after_seconds(now, 1), Some(FindingCode::Deadlock), 9)
         .rows
         .remove(0);
     assert_contains(
@@ -213,7 +213,7 @@ fn readers_waiting_to_write_are_deadlocked() {
 
     let mut released = zk.clone();
     released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
-    let stuck = views::findings(&released.revision(), Some(FindingCode::SelfWait), 9)
+    let stuck = finding_list(&released.revision(), Some(FindingCode::SelfWait), 9)
         .rows
         .remove(0);
     assert_contains(&stuck.statement.to_string(), "behind _c_0000000a");
@@ -278,7 +278,7 @@ fn old_deadlock_is_confirmed_at_once() {
     let [deadlock] = deadlocks(&first).try_into().unwrap();
     assert_eq!((deadlock.confirmed, deadlock.since), (true, since));
     assert_eq!(
-        views::findings(&first, Some(FindingCode::Deadlock), 9).total,
+        finding_list(&first, Some(FindingCode::Deadlock), 9).total,
         1
     );
 }
@@ -311,7 +311,7 @@ fn pending_lease_waits_since_it_queued() {
     );
     assert_eq!(views::waits(&now).edges[0].since, queued);
 
-    let finding = views::findings(&after_seconds(now, 1), Some(FindingCode::WaitingLong), 9)
+    let finding = finding_list(&after_seconds(now, 1), Some(FindingCode::WaitingLong), 9)
         .rows
         .remove(0);
     assert_eq!(finding.severity, Severity::Critical);
@@ -348,7 +348,7 @@ fn deadlock_is_reported_with_victim() {
     assert_eq!(sessions_of(&deadlock), [1, 2]);
     assert_eq!((deadlock.confirmed, deadlock.since), (false, zk.now()));
     assert_eq!(
-        views::findings(&first, Some(FindingCode::Deadlock), 9).total,
+        finding_list(&first, Some(FindingCode::Deadlock), 9).total,
         0,
         "it is not confirmed"
     );
@@ -357,7 +357,7 @@ fn deadlock_is_reported_with_victim() {
     let [deadlock] = deadlocks(&second).try_into().unwrap();
     assert!(deadlock.confirmed, "nothing changed for a second");
 
-    let findings = views::findings(&second, Some(FindingCode::Deadlock), 9);
+    let findings = finding_list(&second, Some(FindingCode::Deadlock), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
     assert_eq!(
         findings.rows[0].about,
@@ -477,7 +477,10 @@ fn blocked_contenders_are_counted_transitively() {
         .map(|node| node.session.0)
         .collect();
     assert_eq!(roots, [1, 7]);
-    assert_eq!(views::overview(&revision).top_locks[0].path, at("/l/a"));
+    assert_eq!(
+        crate::support::overview(&revision).top_locks[0].path,
+        at("/l/a")
+    );
 
     // A waiter has one edge, to its predecessor.
     assert!(

@@ -31,9 +31,7 @@ fn lock_refusals() {
             reaction: from_recipe(),
         },
         LockRefusal::HolderHasChildren,
-        LockRefusal::LeaseEnded {
-            end: excerpt(),
-        },
+        LockRefusal::LeaseEnded { end: excerpt() },
         LockRefusal::BlockingChild {
             child: path("locks/pay/note"),
         },

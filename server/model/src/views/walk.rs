@@ -1,0 +1,89 @@
+//! The queries that walk the tree, for exports and searches.
+
+use zooscope_protocol::redact::{Reader, Redact};
+use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::Query;
+use crate::revision::Revision;
+use crate::search::{SearchQuery, search};
+use crate::tree::Record;
+
+/// One znode as the mirror stores it. Its data is shared, not copied.
+#[derive(Debug, Clone, Copy)]
+pub struct StoredQuery<'a>(pub &'a ZnodePath);
+
+/// The znode that follows another one at or below `top`: parents first, siblings by name.
+#[derive(Debug, Clone, Copy)]
+pub struct NextStoredQuery<'a> {
+    pub top: &'a ZnodePath,
+    pub after: &'a ZnodePath,
+}
+
+/// The answer to [`StoredQuery`] and [`NextStoredQuery`].
+#[derive(Debug, Clone)]
+pub struct StoredZnode {
+    pub path: ZnodePath,
+    pub record: Record,
+    /// The number of znodes below it.
+    pub descendants: u64,
+}
+
+/// Searches the znodes that follow the path `after`, until it has `limit` matches or the time is up.
+#[expect(missing_debug_implementations, reason = "it holds closures")]
+pub struct SearchPageQuery<'a> {
+    pub query: &'a SearchQuery,
+    pub after: Option<&'a ZnodePath>,
+    pub limit: usize,
+    /// For conditions on the age of znodes.
+    pub now: Timestamp,
+    pub is_time_up: &'a dyn Fn() -> bool,
+    /// Reads the whole data of a large znode. It must return `None` for a masked one.
+    pub read_data: &'a dyn Fn(&ZnodePath) -> Option<Vec<u8>>,
+}
+
+/// It is made from the restricted revision alone.
+impl Redact for StoredZnode {
+    fn redact(&mut self, _: &dyn Reader) {}
+}
+
+impl Query for StoredQuery<'_> {
+    type Answer = Option<StoredZnode>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        stored(revision, self.0.clone())
+    }
+}
+
+impl Query for NextStoredQuery<'_> {
+    type Answer = Option<StoredZnode>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        stored(revision, revision.tree.next_path(self.top, self.after)?)
+    }
+}
+
+impl Query for SearchPageQuery<'_> {
+    type Answer = SearchPage;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        search(
+            &revision.tree,
+            self.query,
+            self.after,
+            self.limit,
+            self.now,
+            self.is_time_up,
+            self.read_data,
+        )
+    }
+}
+
+fn stored(revision: &Revision, path: ZnodePath) -> Option<StoredZnode> {
+    let znode = revision.tree.get(&path)?;
+    Some(StoredZnode {
+        path,
+        record: znode.record().clone(),
+        descendants: znode.descendants(),
+    })
+}

@@ -1,0 +1,88 @@
+//! The queries for locks, their answers, and the redaction of these.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ListQuery, SortedList};
+use crate::fact::Statement;
+use crate::lock::LockSort;
+use crate::recipe::{DetectionReason, RecipeTrial};
+use crate::redact::{Reader, Redact, already_restricted};
+use crate::remedy::{HolderRemedies, Remedy};
+use crate::{Lock, Member, ZnodePath};
+
+/// A page of locks. The text also matches the identities and sessions of their members.
+#[derive(Debug, Clone, Copy)]
+pub struct LocksQuery<'a> {
+    pub list: ListQuery<'a, LockSort>,
+    /// For each lock.
+    pub max_holders: usize,
+    /// For each lock.
+    pub max_waiters: usize,
+}
+
+/// One lock with its members and remedies.
+#[derive(Debug, Clone, Copy)]
+pub struct LockQuery<'a> {
+    pub path: &'a ZnodePath,
+    /// The maximum number of holders, and of waiters.
+    pub max_members: usize,
+}
+
+/// Whether there is a lock at a path. Much cheaper than [`LockQuery`], which plans the remedies.
+#[derive(Debug, Clone, Copy)]
+pub struct IsLockQuery<'a>(pub &'a ZnodePath);
+
+/// One holder or waiter.
+#[derive(Debug, Clone, Copy)]
+pub struct MemberQuery<'a> {
+    pub lock: &'a ZnodePath,
+    pub member: &'a ZnodePath,
+}
+
+/// The locks that match a query, each with at most 4 holders and 1 waiter.
+pub type LockList = SortedList<Lock, LockSort>;
+
+/// One lock with its members.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LockDetail {
+    /// The lock with empty `holders` and `waiters`. `None` if there is none at the path.
+    pub lock: Option<Box<Lock>>,
+    /// The first holders; in a frame at most 1,000.
+    pub holders: Vec<Member>,
+    /// The first waiters; in a frame at most 1,000.
+    pub waiters: Vec<Member>,
+    /// How it was recognised. `None` if there is none at the path.
+    pub detection_reason: Option<Statement<DetectionReason>>,
+    /// Remedies for the first 20 holders, sorted by path.
+    pub remedies: Vec<HolderRemedies>,
+    /// Remedies for known causes of a stuck lock.
+    pub cures: Vec<Remedy>,
+}
+
+already_restricted!(Member, RecipeTrial);
+
+impl Redact for Lock {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.findings.redact(reader);
+    }
+}
+
+impl Redact for LockDetail {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let Self {
+            lock,
+            holders,
+            waiters,
+            detection_reason,
+            remedies,
+            cures,
+        } = self;
+
+        lock.redact(reader);
+        holders.redact(reader);
+        waiters.redact(reader);
+        detection_reason.redact(reader);
+        remedies.redact(reader);
+        cures.redact(reader);
+    }
+}

@@ -1,0 +1,65 @@
+//! The queries for sessions, and their answers.
+
+use serde::{Deserialize, Serialize};
+
+use crate::redact::{already_restricted, nothing_to_redact};
+use crate::session::{Session, SessionSource};
+use crate::{LockKind, Member, SessionId, ZnodePath};
+
+/// The sessions with ephemeral znodes, those that block the most first.
+#[derive(Debug, Clone, Copy)]
+pub struct SessionsQuery<'a> {
+    /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
+    pub text: &'a str,
+    /// The maximum number of rows.
+    pub limit: usize,
+}
+
+/// One session with its locks and ephemeral znodes.
+#[derive(Debug, Clone, Copy)]
+pub struct SessionQuery(pub SessionId);
+
+/// How each server answered when it was asked for its sessions.
+#[derive(Debug, Clone, Copy)]
+pub struct SourcesQuery;
+
+/// The sessions that match a query.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct SessionList {
+    /// The number of matching sessions, regardless of the limit.
+    pub total: u32,
+    /// The first ones.
+    pub rows: Vec<Session>,
+    /// The source of the session details of each server. Empty before the first poll.
+    pub sources: Vec<SessionSource>,
+}
+
+/// One session with its locks and ephemeral znodes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SessionDetail<S = Option<Box<Session>>> {
+    /// The session. `None` if it owns no ephemeral znode and no server knows it.
+    pub session: S,
+    /// Its first 200 contenders that hold a lock.
+    pub holds: Vec<LockMembership>,
+    /// Its first 200 contenders that wait for a lock.
+    pub waits: Vec<LockMembership>,
+    /// The first 200 ephemeral znodes that it owns.
+    pub ephemerals: Vec<ZnodePath>,
+    /// The source of the session details of each server.
+    pub sources: Vec<SessionSource>,
+}
+
+/// A contender with its lock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LockMembership {
+    pub lock: ZnodePath,
+    pub kind: LockKind,
+    pub member: Member,
+    /// The number of contenders that wait for the lock.
+    pub waiter_count: u32,
+}
+
+already_restricted!(SessionList, SessionDetail);
+nothing_to_redact!(SessionSource);
