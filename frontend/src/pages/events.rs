@@ -112,20 +112,6 @@ pub(crate) fn Events() -> impl IntoView {
         ),
     };
 
-    let invalid_terms = move || {
-        let filter = filter.read();
-        let note = (!filter.invalid_terms.is_empty())
-            .then(|| text::unknown_terms(&filter.invalid_terms))?;
-        Some(view! { <p class="footnote warn" role="status">{note}</p> })
-    };
-
-    let dropped = move || {
-        let dropped = shown.read().dropped;
-        (dropped > 0).then(
-            || view! { <p class="footnote">{format_number(dropped)} " older events are no longer kept."</p> },
-        )
-    };
-
     let new_events = move || {
         let count = count_new(
             paused_list.read().as_ref()?,
@@ -145,11 +131,23 @@ pub(crate) fn Events() -> impl IntoView {
                 {kind_control(router)}
                 <FilterField hint="path:/jobs/** type:deleted" label="Filter events"/>
             </header>
-            {dynamic(invalid_terms)}
+            {dynamic(move || filter.with(invalid_terms_note))}
             {dynamic(list)}
-            {dynamic(dropped)}
+            {dynamic(move || dropped_note(shown.read().dropped))}
         </section>
     }
+}
+
+fn invalid_terms_note(filter: &EventFilter) -> Option<impl IntoView + use<>> {
+    let terms = &filter.invalid_terms;
+    let note = (!terms.is_empty()).then(|| text::unknown_terms(terms))?;
+
+    Some(view! { <p class="footnote warn" role="status">{note}</p> })
+}
+
+fn dropped_note(dropped: u64) -> Option<impl IntoView> {
+    let count = (dropped > 0).then(|| format_number(dropped))?;
+    Some(view! { <p class="footnote">{count} " older events are no longer kept."</p> })
 }
 
 /// The events that match the filter and arrived after the list was paused.
