@@ -94,7 +94,7 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
         browser.script(headings).await,
         json!([
             "Lock",
-            "Blocked",
+            "Blocked time",
             "Held by",
             "Held for",
             "Waiting",

@@ -235,9 +235,9 @@ fn table_head(history: History) -> AnyView {
         <tr>
             <th scope="col" class="o-path">{name}</th>
             <th scope="col" class="o-map">
-                <span class="hidden-label">"Blocked time"</span> {time_axis(move || history.axis(), AXIS_LABELS)}
+                <span class="hidden-label">"Contention over time"</span> {time_axis(move || history.axis(), AXIS_LABELS)}
             </th>
-            <th scope="col" class="o-blocked right">"Blocked"</th>
+            <th scope="col" class="o-blocked right">"Blocked time"</th>
             {is_lock.then(|| CURRENT_STATE_COLUMNS.map(title).into_iter().collect_view())}
         </tr>
     }
@@ -272,7 +272,7 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
                 <a class="row-link" href=href>{path_text(&name)}</a>
             </td>
             <td class="o-map">{chart}</td>
-            <td class="o-blocked right num" data-label="Blocked">{blocked}</td>
+            <td class="o-blocked right num" data-label="Blocked time">{blocked}</td>
             {state}
         </tr>
     }

@@ -64,13 +64,13 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
         highlighted(lock, holder_names)
     }),
     Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
-    Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
+    Column::new("c-waiters right num", "Waiting", |lock: Row<Lock>| {
         highlighted(lock, |lock| format_number(u64::from(lock.waiter_count)))
     })
     .narrow("", " waiting"),
     Column::new(
         "c-blocked-total right num strong",
-        "Blocked",
+        "Total blocked",
         |lock: Row<Lock>| highlighted(lock, |lock| format_number(u64::from(lock.blocked_total))),
     )
     .hint(text::TOTAL_BLOCKED_HINT),

@@ -134,7 +134,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
             {figure("Timeout", None, text_of(session, timeout))}
-            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, blocked_total))}
+            {figure("Total blocked", Some(text::TOTAL_BLOCKED_HINT), text_of(session, blocked_total))}
             {figure("Ephemerals", None, text_of(session, ephemerals))}
             {figure("Oldest znode", None, elapsed(oldest))}
         </dl>

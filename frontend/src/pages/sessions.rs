@@ -73,7 +73,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
     }),
     Column::new(
         "c-blocked-total right num",
-        "Blocked sessions",
+        "Total blocked",
         |session: Row<Session>| {
             highlighted(session, |session| {
                 format_number(u64::from(session.blocked_total))
