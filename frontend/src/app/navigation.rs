@@ -155,7 +155,7 @@ fn more_button(
 
     let requests = move || {
         let label = requests.get()?.label;
-        Some(view! { <span class="rail-count watch" aria-hidden="true">{label}</span> })
+        Some(view! { <span class="rail-count info" aria-hidden="true">{label}</span> })
     };
 
     view! {

@@ -258,7 +258,7 @@ pub(crate) fn problem_banner(
 
 pub(crate) fn step_up_banner(testid: &'static str, execute: impl Fn() + Copy + 'static) -> AnyView {
     view! {
-        <div class="banner watch wide" role="alert" data-testid=testid>
+        <div class="banner info wide" role="alert" data-testid=testid>
             {level_mark(Level::Info)}
             <div>
                 <p class="strong">"Confirm your identity"</p>
