@@ -6,7 +6,7 @@ use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, ZnodePath
 use crate::components::{
     Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose, sized_icon,
 };
-use crate::format::{Level, json_name};
+use crate::format::{Level, json_name, recipe_title};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
@@ -48,14 +48,18 @@ pub(crate) fn evidence_links(members: &[ZnodePath]) -> impl IntoView + use<> {
     )
 }
 
-/// The kind of a lock or queue, and the recipe that has created it.
+/// The library and kind of a lock or queue. The tooltip names all recipes with this layout.
 pub(crate) fn recipe_facts(
     kind: &'static str,
     recipe: &RecipeNames,
     confidence: Confidence,
 ) -> impl IntoView + use<> {
-    let (confidence, hint) = text::confidence(confidence);
-    view! { <span>{kind}</span> <span>{recipe.to_string()}</span> <span title=hint>{confidence}</span> }
+    let doubt = (confidence == Confidence::Likely).then(|| {
+        let (word, hint) = text::confidence(confidence);
+        view! { <span title=hint>{word}</span> }
+    });
+
+    view! { <span title=recipe.to_string() data-testid="recipe">{recipe_title(recipe, kind)}</span> {doubt} }
 }
 
 /// Marks a znode that the console may not read.

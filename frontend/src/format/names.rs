@@ -90,6 +90,21 @@ fn client_name(
         .unwrap_or_else(|| znode.to_owned())
 }
 
+/// The library of the first recipe with the kind: `Curator mutex`. A declared recipe keeps its whole name.
+pub fn recipe_title(recipe: &RecipeNames, kind: &str) -> String {
+    let Some(name) = recipe.0.first() else {
+        return kind.to_owned();
+    };
+
+    let library = match name.split_once('.') {
+        Some(("curator", _)) => "Curator",
+        Some(("zookeeper" | "zookeeper-docs", _)) => "ZooKeeper",
+        Some(("declared", _)) | None => name,
+        Some((library, _)) => library,
+    };
+    format!("{library} {kind}")
+}
+
 pub fn recipe_summary(recipe: &RecipeNames) -> String {
     match recipe.0.as_slice() {
         [] => String::new(),
@@ -190,6 +205,22 @@ mod tests {
                 "0000000041"
             )
         );
+    }
+
+    #[test]
+    fn recipe_title_names_the_first_library() {
+        let title = |names: &[&str]| {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            recipe_title(&RecipeNames(names), "mutex")
+        };
+
+        assert_eq!(
+            title(&["curator.InterProcessMutex", "zookeeper-client.Lock"]),
+            "Curator mutex"
+        );
+        assert_eq!(title(&["kazoo.Lock"]), "kazoo mutex");
+        assert_eq!(title(&["declared.orders"]), "declared.orders mutex");
+        assert_eq!(title(&[]), "mutex");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::components::{
     CopyButton, DetailState, Icon, absence_state, age, command_line_copies, dynamic, error_state,
     footnote, loading_state, local_time, path_links, section, when,
 };
-use crate::format::{format_number, format_size};
+use crate::format::{format_number, format_size, recipe_summary};
 use crate::pages::events;
 use crate::pages::list::back_link;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
@@ -130,7 +130,8 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
             .as_ref()
             .is_some_and(|part| part.queue && part.path == node.path);
         let href = router.href(page(&node.path, is_queue));
-        view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
+        let label = format!("Recognised as {}", recipe_summary(recipe));
+        view! { <p><a class="link" href=href title=recipe.to_string()>{label}</a></p> }
     });
 
     let parent = node.part_of.as_ref().filter(|part| part.path != node.path);
@@ -143,7 +144,8 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
 
         view! {
             <p class="soft">
-                {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · " {part.recipe.to_string()}
+                {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · "
+                <span title=part.recipe.to_string()>{recipe_summary(&part.recipe)}</span>
             </p>
         }
     });
