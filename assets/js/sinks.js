@@ -2,7 +2,7 @@
 (() => {
   // Markup. Leptos creates elements without dynamic parts from markup, so one policy is needed. It allows plain elements with
   // plain attributes: nothing that runs, loads, links or styles.
-  const elements = "span|div|p|header|h[1-3]|ul|li|dl|dt|dd|code|kbd|table|thead|tbody|tr|th|td|svg|defs|marker|g|path|rect|circle|polyline|text";
+  const elements = "span|div|p|header|h[1-3]|ul|li|dl|dt|dd|code|kbd|summary|table|thead|tbody|tr|th|td|svg|defs|marker|g|path|rect|circle|polyline|text";
   const attributes =
     "class|id|role|title|scope|colspan|tabindex|d|x|y|r|rx|cx|cy|points|width|height|viewBox|refX|refY|markerWidth|markerHeight|orient" +
     "|text-anchor|preserveAspectRatio|aria-[a-z]+|data-[a-z-]+";

@@ -75,7 +75,12 @@ pub(crate) fn protection_note(reason: String) -> impl IntoView {
 }
 
 pub(crate) fn detection_note(explanation: String) -> impl IntoView {
-    view! { <p class="footnote" data-testid="detection-reason"><span class="strong">"Detected by:"</span> " " {prose(&explanation)}</p> }
+    view! {
+        <details class="footnote detection" data-testid="detection-reason">
+            <summary>"Detection details"</summary>
+            <p>{prose(&explanation)}</p>
+        </details>
+    }
 }
 
 /// `None` if the environment has no label.
