@@ -13,7 +13,8 @@ use zooscope_protocol::history::{ContentionMap, HistoryStep, IncidentPage};
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CONNECTION_STATE, open_screen, row_selector, wait_for_focus, wait_until_live,
+    CONNECTION_STATE, RELEASE_BUTTON, confirm_plan, open_as, open_screen, row_selector,
+    start_with_users, wait_for_focus, wait_until_live,
 };
 
 const LOCK: &str = "/app/billing";
@@ -114,6 +115,30 @@ async fn past_is_viewed_by_keyboard() {
         .await;
     assert_eq!(browser.location().await, format!("/c/{CLUSTER}/locks"));
     assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn timeline_names_who_released_a_lock() {
+    let fixture = start_with_users("").await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    kazoo
+        .queue_for_lock(&fixture.client().await, LOCK, &["worker-1", "worker-2"])
+        .await;
+
+    let lock = format!("lock?path={}", encode_query(LOCK));
+    open_as(&browser, &fixture.console, "ann", &lock).await;
+    browser.click_selector(RELEASE_BUTTON).await;
+    confirm_plan(&browser, "the worker hangs", "billing").await;
+
+    open_screen(&browser, &fixture.console, &format!("{lock}&view=timeline")).await;
+    browser
+        .wait_for_texts(
+            "[data-testid=worst-hold]",
+            &["worker-1 held", "then force-released by ann"],
+        )
+        .await;
     browser.close().await;
 }
 

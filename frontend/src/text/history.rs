@@ -81,7 +81,7 @@ pub fn contender_end(end: ContenderEnd) -> &'static str {
     match end {
         ContenderEnd::Released => "released",
         ContenderEnd::SessionEnded => "session ended",
-        ContenderEnd::ConsoleAction => "removed with this console",
+        ContenderEnd::ConsoleAction => "force-released",
     }
 }
 

@@ -23,6 +23,8 @@ pub struct Lane {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorstHold {
     pub client: String,
+    /// The name of the holder's znode.
+    pub znode: String,
     pub span: Span,
     pub waiters: usize,
     pub is_over: bool,
@@ -173,6 +175,7 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
 
     (waiters > 0).then(|| WorstHold {
         client: contender_name(contender),
+        znode: contender.name.clone(),
         span,
         waiters,
         is_over: contender.ended.is_some(),

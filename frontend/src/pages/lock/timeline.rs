@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
+use zooscope_protocol::history::{ContenderEnd, LockTimeline, Percentiles, RecordedContender};
 
 use crate::browser::{has_modifier, scoped_interval, sleep};
 use crate::components::{
@@ -13,9 +13,9 @@ use crate::components::{
     legend_entry, name_text, option_control, pointer_position, rows_box, selection_note,
     short_time, skeleton, slice_rows, text_of, time_axis, time_chart, track_drag, virtual_rows,
 };
-use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
+use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
 use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
-use crate::router::{Router, UrlOption};
+use crate::router::{Router, UrlOption, encode};
 use crate::state::{Clock, Fetch, History, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
     DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds,
@@ -32,6 +32,9 @@ const KEY_SHARE: f64 = 0.01;
 const AXIS_LABELS: i64 = 7;
 /// The debounce delay for panning and zooming.
 const LOAD_DELAY: Duration = Duration::from_millis(150);
+/// The outcome of an action is logged up to this long after the recorder has seen its effect.
+const MAX_AUDIT_DELAY_MS: i64 = 60_000;
+const MAX_AUDIT_ENTRIES: u32 = 200;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq)]
@@ -68,6 +71,9 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
 
 fn end_reason(contender: &RecordedContender) -> String {
     match (contender.end, contender.ended) {
+        (Some(ContenderEnd::ConsoleAction), _) if contender.acquired.is_none() => {
+            "removed by an action".to_owned()
+        }
         (Some(end), _) => text::contender_end(end).to_owned(),
         (None, Some(_)) => "unknown".to_owned(),
         (None, None) => UNKNOWN.to_owned(),
@@ -216,7 +222,7 @@ impl TimelineState {
 
 pub(super) fn lock_timeline(path: String) -> AnyView {
     let router = expect_context::<Router>();
-    let state = TimelineState::new(path);
+    let state = TimelineState::new(path.clone());
 
     Effect::new(move || match state.clock.moment.get() {
         Some(moment) => state.select(moment),
@@ -234,6 +240,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     scoped_interval(refresh, REFRESH_INTERVAL);
 
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
+    let releaser = fetch_releaser(path, worst);
 
     // Keep the chart while other data arrives, because it has the focus.
     let content = Memo::new(
@@ -262,7 +269,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
 
     view! {
         <div class="timeline" data-testid="timeline">
-            {dynamic(move || worst.get().map(|worst| headline(&worst)))}
+            {dynamic(move || worst.get().map(|worst| headline(&worst, releaser)))}
             {tools(state)}
             {dynamic(body)}
             {dynamic(outdated)}
@@ -273,17 +280,51 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     .into_any()
 }
 
-fn headline(worst: &WorstHold) -> AnyView {
+/// The user who force-released a hold. The recording has no users, but the audit log does.
+fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<String>> {
+    let router = expect_context::<Router>();
+
+    let key = move || {
+        let hold = hold
+            .get()
+            .filter(|hold| hold.end == Some(ContenderEnd::ConsoleAction))?;
+        let filters = format!(
+            "&outcome=done&cluster={}&path={}&from={}&to={}",
+            encode(&router.cluster(), false),
+            encode(&lock, true),
+            hold.span.0,
+            Timestamp(hold.span.1.0 + MAX_AUDIT_DELAY_MS)
+        );
+
+        Some((filters, format!("/{}", hold.znode)))
+    };
+
+    use_fetch(key, |(filters, suffix)| async move {
+        let page = api::audit(&filters, None, MAX_AUDIT_ENTRIES).await?;
+        let mut entries = page.items.into_iter();
+
+        let release = entries.find(|entry| {
+            entry
+                .path
+                .as_ref()
+                .is_some_and(|path| path.ends_with(&suffix))
+        });
+        Ok(release.map(|entry| escape_invisible(&entry.who)))
+    })
+}
+
+fn headline(worst: &WorstHold, releaser: Fetch<Option<String>>) -> AnyView {
     let (from, to) = worst.span;
     let time = text::time_range(TimeRange { from, to }, utc_offset_minutes(from));
     let end = worst
         .end
         .map(|end| format!(", then {}", text::contender_end(end)));
+    let by = move || releaser.value(|user| Some(format!(" by {}", user.as_ref()?)))?;
 
     view! {
         <div class="timeline-head" data-testid="worst-hold">
             <h2>{text::worst_hold(worst)}</h2>
-            <p class="soft num">{time} {end}</p>
+            <p class="soft num">{time} {end} {dynamic(by)}</p>
         </div>
     }
     .into_any()
