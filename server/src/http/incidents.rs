@@ -317,7 +317,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
 
     text.push_str("\n## Actions\n\n");
     if incident.actions.is_empty() {
-        text.push_str("None with this console.\n");
+        text.push_str("No actions were taken in Zooscope.\n");
     }
 
     for Event { at, path, note, .. } in &incident.actions {
