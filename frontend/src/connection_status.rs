@@ -17,8 +17,12 @@ pub enum ConnectionStatus {
     },
     /// Milliseconds since the last answer of ZooKeeper.
     Live(u64),
-    /// Milliseconds since the console lost ZooKeeper; `None` during the rescan.
-    Stale(Option<u64>),
+    Stale {
+        /// Since the last answer of ZooKeeper, if it is known.
+        age_ms: Option<u64>,
+        /// The server's sentence: ZooKeeper is lost, or the console is catching up.
+        cause: String,
+    },
     /// ZooKeeper has lost its quorum.
     ReadOnly,
     Failed(String),
@@ -35,7 +39,7 @@ impl ConnectionStatus {
             Self::Scanning(..) => "scanning",
             Self::Past { .. } => "past",
             Self::Live(_) => "live",
-            Self::Stale(_) => "stale",
+            Self::Stale { .. } => "stale",
             Self::ReadOnly => "read_only",
             Self::Failed(_) => "failed",
         }
@@ -55,8 +59,11 @@ impl ConnectionStatus {
             }
             Self::Past { .. } => "not live".to_owned(),
             Self::Live(millis) => format!("live · {}", format_duration(*millis)),
-            Self::Stale(None) => "stale".to_owned(),
-            Self::Stale(Some(millis)) => format!("stale {}", format_duration(*millis)),
+            Self::Stale { age_ms: None, .. } => "stale".to_owned(),
+            Self::Stale {
+                age_ms: Some(millis),
+                ..
+            } => format!("stale {}", format_duration(*millis)),
             Self::ReadOnly => "ZooKeeper read-only".to_owned(),
             Self::Failed(_) => "failed".to_owned(),
         }
@@ -83,9 +90,7 @@ impl ConnectionStatus {
             Self::Live(_) => {
                 "All data is up to date. The number is the time since ZooKeeper last answered."
             }
-            Self::Stale(_) => {
-                "The console has lost ZooKeeper or is loading all znodes again. The data may be outdated."
-            }
+            Self::Stale { cause, .. } => return format!("{cause} The data may be outdated."),
             Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
             Self::Failed(error) => error,
         };

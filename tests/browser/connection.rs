@@ -42,6 +42,14 @@ async fn lost_connection_is_shown_and_recovers() {
         .await;
     browser.wait_until_enabled(&button, false).await;
 
+    // The tooltip has the cause that the banner names.
+    let has_cause = format!(
+        "const cause = document.querySelector({CONNECTION_STATE:?}).title.split(' The data may be outdated.')[0];
+        return document.querySelector('.banner-cause').textContent.startsWith(cause.replaceAll('`', ''))"
+    );
+    browser.find_id("outage").await;
+    browser.wait_for_script(&has_cause, true.into()).await;
+
     let reason = browser
         .attribute(&format!("{} .action", row_selector("lock", LOCK)), "title")
         .await

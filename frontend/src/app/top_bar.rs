@@ -228,7 +228,7 @@ fn ConnectionIndicator() -> impl IntoView {
         | ConnectionStatus::ConnectingToZooKeeper
         | ConnectionStatus::Scanning(..) => "state busy",
         ConnectionStatus::Past { .. } => "state",
-        ConnectionStatus::Stale(_) | ConnectionStatus::ReadOnly => "state warn",
+        ConnectionStatus::Stale { .. } | ConnectionStatus::ReadOnly => "state warn",
         ConnectionStatus::Offline
         | ConnectionStatus::Disconnected(_)
         | ConnectionStatus::Failed(_) => "state critical",

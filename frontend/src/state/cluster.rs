@@ -137,7 +137,10 @@ fn connection_status(
         ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
         ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),
         ClusterStatus::Live => ConnectionStatus::Live(age.unwrap_or(0)),
-        ClusterStatus::Stale => ConnectionStatus::Stale(age),
+        ClusterStatus::Stale => ConnectionStatus::Stale {
+            age_ms: age,
+            cause: text::as_sentence(info.error.as_deref().unwrap_or(text::NO_ANSWER_CAUSE)),
+        },
         ClusterStatus::ReadOnly => ConnectionStatus::ReadOnly,
         ClusterStatus::Failed => ConnectionStatus::Failed(info.error.clone().unwrap_or_default()),
     }
