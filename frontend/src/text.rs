@@ -373,36 +373,32 @@ pub fn step(step: &Step) -> (&'static str, String) {
     }
 }
 
+/// In words, and with the letters of `zkCli`.
 pub fn permissions(bits: u32) -> String {
-    const WORDS: [(u32, &str); 5] = [
-        (1, "read"),
-        (2, "write"),
-        (4, "create"),
-        (8, "delete"),
-        (16, "administer"),
+    const PERMISSIONS: [(u32, char, &str); 5] = [
+        (4, 'c', "create"),
+        (8, 'd', "delete"),
+        (1, 'r', "read"),
+        (2, 'w', "write"),
+        (16, 'a', "administer"),
     ];
 
-    let given: Vec<&str> = WORDS
-        .iter()
-        .filter(|(bit, _)| bits & bit != 0)
-        .map(|(_, word)| *word)
-        .collect();
-    match given.len() {
-        0 => "nothing".to_owned(),
-        5 => "everything".to_owned(),
-        _ => given.join(", "),
+    let granted = PERMISSIONS.iter().filter(|(bit, ..)| bits & bit != 0);
+    let letters: String = granted.clone().map(|(_, letter, _)| letter).collect();
+    let words: Vec<&str> = granted.map(|(.., word)| *word).collect();
+
+    match words.len() {
+        0 => "no permissions".to_owned(),
+        5 => format!("all permissions ({letters})"),
+        _ => format!("{} ({letters})", words.join(", ")),
     }
 }
 
+/// As in `zkCli`, but without the hash of a password.
 pub fn grantee(scheme: &str, id: &str) -> String {
-    match (scheme, id) {
-        ("world", "anyone") => "Anyone".to_owned(),
-        ("digest", id) => format!("User {}", id.split(':').next().unwrap_or(id)),
-        ("sasl", id) => format!("SASL user {id}"),
-        ("x509", id) => format!("Certificate {id}"),
-        ("ip", id) => format!("Address {id}"),
-        ("super", _) => "Super user".to_owned(),
-        (scheme, id) => format!("{scheme} {id}"),
+    match id.split_once(':') {
+        Some((user, _)) if scheme == "digest" => format!("{scheme}:{user}"),
+        _ => format!("{scheme}:{id}"),
     }
 }
 
@@ -428,16 +424,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permissions_are_words() {
-        assert_eq!(permissions(31), "everything");
-        assert_eq!(permissions(1 | 4), "read, create");
-        assert_eq!(permissions(0), "nothing");
+    fn permissions_have_words_and_letters() {
+        assert_eq!(permissions(31), "all permissions (cdrwa)");
+        assert_eq!(permissions(1 | 4), "create, read (cr)");
+        assert_eq!(permissions(0), "no permissions");
     }
 
     #[test]
     fn digest_hash_is_not_shown() {
-        assert_eq!(grantee("digest", "ana:Zm9v="), "User ana");
-        assert_eq!(grantee("world", "anyone"), "Anyone");
+        assert_eq!(grantee("digest", "ana:Zm9v="), "digest:ana");
+        assert_eq!(grantee("world", "anyone"), "world:anyone");
+        assert_eq!(grantee("ip", "::1"), "ip:::1");
     }
 
     #[test]

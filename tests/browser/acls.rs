@@ -37,7 +37,7 @@ async fn acl_is_replaced_by_keyboard() {
     tab_to(&browser, EDIT).await;
 
     let panel = "[data-testid=node-panel]";
-    browser.wait_for_text(panel, "User ana").await;
+    browser.wait_for_text(panel, "digest:ana").await;
     let acl = client.get_acl("/access/config").await.unwrap().0;
     assert_eq!((acl.len(), acl[1].auth_id().scheme()), (2, "digest"));
     browser.close().await;

@@ -70,7 +70,10 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
 pub(crate) fn access_list(acl: &[AclEntry]) -> impl IntoView + use<> {
     let row = |entry: &AclEntry| {
         let raw = format!("{}:{}", entry.scheme, entry.id);
-        view! { <dt title=raw>{text::grantee(&entry.scheme, &entry.id)}</dt><dd>{text::permissions(entry.permissions)}</dd> }
+        view! {
+            <dt class="mono" title=raw>{text::grantee(&entry.scheme, &entry.id)}</dt>
+            <dd>{text::permissions(entry.permissions)}</dd>
+        }
     };
     view! { <dl class="facts">{acl.iter().map(row).collect_view()}</dl> }
 }
