@@ -124,9 +124,21 @@ pub(crate) fn local_seconds(moment: Timestamp) -> String {
     local_time(moment).chars().take(19).collect()
 }
 
+/// For tooltips. Has only one line if the browser uses UTC.
 pub(crate) fn local_and_utc(moment: Timestamp) -> String {
-    let local = local_time(moment);
-    format!("{local} here\n{} UTC", format_timestamp(moment.0, 0))
+    match utc_offset_minutes(moment) {
+        0 => utc_time(moment),
+        _ => format!("{} local time\n{}", local_time(moment), utc_time(moment)),
+    }
+}
+
+fn utc_time(moment: Timestamp) -> String {
+    format!("{} UTC", format_timestamp(moment.0, 0))
+}
+
+/// The local time, with UTC in its tooltip.
+pub(crate) fn date_and_time(moment: Timestamp) -> impl IntoView + use<> {
+    view! { <time class="num" title=utc_time(moment)>{local_time(moment)}</time> }
 }
 
 /// `03:12:40`

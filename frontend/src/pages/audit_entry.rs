@@ -8,8 +8,8 @@ use zooscope_protocol::api::{AuditAction, AuditEntry, AuditOutcome, AuditSnapsho
 use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::components::{
-    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc,
-    local_time, path_links, plan_details, prose, section, skeleton,
+    CopyButton, date_and_time, dynamic, error_state, guarded_button, level_class, level_mark,
+    local_and_utc, local_time, path_links, plan_details, prose, section, skeleton,
 };
 use crate::format::{Level, ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
@@ -185,7 +185,7 @@ fn facts(entry: &AuditEntry, job: Option<String>) -> impl IntoView + use<> {
             <dd>{outcome_badge(entry)}</dd>
             {detail}
             <dt>"Time"</dt>
-            <dd>{local_and_utc(entry.at)}</dd>
+            <dd>{date_and_time(entry.at)}</dd>
             <dt>"User"</dt>
             <dd><a class="link" href=filter_link>{escape_invisible(&entry.who)}</a></dd>
             {row("Role", entry.role.map(|role| role.to_string()))}

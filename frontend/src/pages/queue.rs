@@ -14,8 +14,8 @@ use zooscope_protocol::{
 use crate::browser::has_modifier;
 use crate::components::{
     DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE, absence_state, age,
-    countdown, detection_note, dynamic, elapsed, empty_state, error_state, figure, finding_list,
-    icon, item_button, latest, level_mark, level_of, loading_state, local_and_utc,
+    countdown, date_and_time, detection_note, dynamic, elapsed, empty_state, error_state, figure,
+    finding_list, icon, item_button, latest, level_mark, level_of, loading_state, local_and_utc,
     lower_bound_sign, name_text, no_matches, path_links, path_suffix, protection_note,
     recipe_disabled_reason, recipe_facts, text_of, when,
 };
@@ -546,7 +546,7 @@ fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
             <dt>"From"</dt>
             <dd>{path_links(letter.origin.as_str())}</dd>
             <dt>"Set aside"</dt>
-            <dd>{local_and_utc(letter.at)}</dd>
+            <dd>{date_and_time(letter.at)}</dd>
             <dt>"By"</dt>
             <dd>{escape_invisible(&letter.by)}</dd>
             <dt>"Audit entry"</dt>
