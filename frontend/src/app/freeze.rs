@@ -95,7 +95,7 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
                     maxlength="500"
                     required=true
                     autofocus=true
-                    placeholder="What happened?"
+                    placeholder="Why are you doing this?"
                     data-testid="freeze-reason"
                     bind:value=reason
                 ></textarea>

@@ -108,7 +108,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
                 {menu_choice("znode-delete", "Delete…", disabled_reason(Permission::Delete, has_children), review(Action::Delete))}
                 {menu_choice(
                     "znode-delete-tree",
-                    "Delete with everything below…",
+                    "Delete subtree…",
                     disabled_reason(Permission::Delete, is_empty),
                     review(Action::DeleteTree),
                 )}
