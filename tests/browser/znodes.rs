@@ -87,6 +87,28 @@ async fn znode_is_created_in_each_width() {
 }
 
 #[tokio::test]
+async fn new_znode_accepts_an_absolute_path() {
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/absolute/selected/child", b"").await;
+    fixture
+        .console
+        .wait_for_znode("/absolute/selected/child")
+        .await;
+
+    open_screen(&browser, &fixture.console, "tree?path=/absolute/selected").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-create").await;
+    browser.fill("create-name", "/absolute/new").await;
+    browser.click("create-review").await;
+    confirm_plan(&browser, "a test", "").await;
+
+    assert!(client.check_stat("/absolute/new").await.unwrap().is_some());
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn refused_deletion_keeps_the_row() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;

@@ -54,13 +54,13 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
 
     let content = view! {
         <label>
-            <span>"Name or relative path"</span>
+            <span>"Name or path"</span>
             <input
                 class="mono"
                 autocomplete="off"
                 autocapitalize="off"
                 spellcheck="false"
-                placeholder="name or a/b"
+                placeholder="name, a/b or /a/b"
                 data-testid="create-name"
                 node_ref=field
                 bind:value=name
@@ -86,13 +86,18 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     )
 }
 
+/// An absolute path ignores `parent`.
 fn new_path(parent: &str, name: &str) -> Result<ZnodePath, String> {
     let name = name.trim();
     if name.is_empty() {
         return Err("Enter a name.".to_owned());
     }
 
-    ZnodePath::parse(&join_path(parent, name)).map_err(|error| error.to_string())
+    let path = match name.starts_with('/') {
+        true => name.to_owned(),
+        false => join_path(parent, name),
+    };
+    ZnodePath::parse(&path).map_err(|error| error.to_string())
 }
 
 fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String> {
