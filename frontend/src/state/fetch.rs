@@ -1,7 +1,10 @@
 //! Loads data over HTTP. Each response is kept with the key that it was requested for.
 
+use std::any::Any;
 use std::future::poll_fn;
+use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -21,8 +24,7 @@ pub(crate) enum Load<'a, T> {
 /// Data from the HTTP API. All methods that read it are reactive.
 pub(crate) struct Fetch<T: 'static> {
     requests: Requests,
-    /// The last successful response, of any key.
-    value: RwSignal<Option<T>>,
+    value: PhantomData<fn() -> T>,
 }
 
 impl<T> Clone for Fetch<T> {
@@ -46,28 +48,38 @@ where
     T: Send + Sync + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    let key = Memo::new(move |_| key());
-    let value = RwSignal::new(None);
+    let current_key = Arc::new(Mutex::new(None));
+    let requested_key = Arc::clone(&current_key);
 
-    let start = move || -> Option<Request> {
-        let response = fetch(untrack(|| key.get())?);
-        Some(Box::pin(async move {
-            value.try_set(Some(response.await?));
-            Ok(())
-        }))
+    let update_key = move || {
+        let next = key();
+        current_key
+            .lock()
+            .is_ok_and(|mut current| std::mem::replace(&mut *current, next) != *current)
     };
 
-    let requests = Requests::new(Box::new(move || key.with(|_| ())), Box::new(start));
-    Fetch { requests, value }
+    let start = move || -> Option<Request> {
+        let key = requested_key.lock().ok()?.clone()?;
+        let response = fetch(key);
+        Some(Box::pin(
+            async move { Ok(Box::new(response.await?) as Value) },
+        ))
+    };
+
+    Fetch {
+        requests: Requests::new(Box::new(update_key), Box::new(start)),
+        value: PhantomData,
+    }
 }
 
 impl<T: Send + Sync + 'static> Fetch<T> {
     /// Reads the last response for the current key.
     pub(crate) fn with<U>(self, read: impl FnOnce(Load<'_, T>) -> U) -> U {
         let outcome = self.requests.outcome();
-        let value = self.value.read();
+        let value = self.requests.last_value.read();
+        let value = value.as_deref().and_then(|value| value.downcast_ref());
 
-        read(match (&outcome, &*value) {
+        read(match (&outcome, value) {
             (Some(Err(error)), _) => Load::Failed(error),
             (Some(Ok(())), Some(value)) => Load::Ready(value),
             _ => Load::Pending,
@@ -84,7 +96,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
 
     /// Like [`Self::value`], but keeps what was shown last while a new key is loading, and after a failure.
     pub(crate) fn last_value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
-        self.value.read().as_ref().map(read)
+        let value = self.requests.last_value.read();
+        value.as_deref()?.downcast_ref().map(read)
     }
 
     /// Why the last request for the current key failed.
@@ -120,11 +133,11 @@ impl<T: Send + Sync + 'static> Fetch<T> {
     }
 }
 
-/// Stores its value when it succeeds.
-type Request = Pin<Box<dyn Future<Output = Outcome>>>;
+type Value = Box<dyn Any + Send + Sync>;
+type Request = Pin<Box<dyn Future<Output = Result<Value, ApiError>>>>;
 type Outcome = Result<(), ApiError>;
 
-/// The part of a [`Fetch`] that is not generic, to keep the program small.
+/// A [`Fetch`] without the types of its key and value. Signals of each such type would make the program larger.
 #[derive(Clone, Copy)]
 struct Requests {
     resource: LocalResource<()>,
@@ -132,20 +145,24 @@ struct Requests {
     key_number: Memo<u32>,
     /// The outcome of the last finished request, with the number of its key.
     last_outcome: RwSignal<Option<(u32, Outcome)>>,
+    /// The last successful response, of any key.
+    last_value: RwSignal<Option<Value>>,
     is_running: RwSignal<bool>,
 }
 
 impl Requests {
+    /// `update_key` returns whether the key has changed. `start` returns `None` without a key.
     fn new(
-        track_key: Box<dyn Fn() + Send + Sync>,
+        update_key: Box<dyn Fn() -> bool + Send + Sync>,
         start: Box<dyn Fn() -> Option<Request>>,
     ) -> Self {
         let last_outcome = RwSignal::new(None);
+        let last_value = RwSignal::new(None);
         let is_running = RwSignal::new(false);
 
         let key_number = Memo::new(move |before: Option<&u32>| {
-            track_key();
-            before.map_or(0, |number| number.wrapping_add(1))
+            let has_changed = update_key();
+            before.map_or(0, |number| number.wrapping_add(u32::from(has_changed)))
         });
 
         // A resource finishes its running future before it starts the next one (`spawn_derived` in reactive_graph 0.2).
@@ -167,7 +184,8 @@ impl Requests {
 
                 is_running.try_set(true);
                 let is_wanted = move || key_number.try_get() == Some(number);
-                if let Some(outcome) = run_while(request, is_wanted, waker).await {
+                if let Some(response) = run_while(request, is_wanted, waker).await {
+                    let outcome = response.map(|value| drop(last_value.try_set(Some(value))));
                     last_outcome.try_set(Some((number, outcome)));
                 }
                 is_running.try_set(false);
@@ -178,6 +196,7 @@ impl Requests {
             resource,
             key_number,
             last_outcome,
+            last_value,
             is_running,
         }
     }
@@ -195,7 +214,7 @@ async fn run_while(
     mut request: Request,
     is_wanted: impl Fn() -> bool,
     waker: StoredValue<Option<Waker>>,
-) -> Option<Outcome> {
+) -> Option<Result<Value, ApiError>> {
     // Without `untrack`, the resource would count as having seen the new key, and would not load it.
     poll_fn(|context| {
         untrack(|| {
