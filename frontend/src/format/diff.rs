@@ -301,6 +301,8 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
 }
 
 /// The algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986).
+///
+/// The crate `similar` (3.3) has no limit like [`MAX_EDITS`]: it takes seconds for two different texts of 1 MB.
 fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
