@@ -22,7 +22,12 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
                     <span class="strong">{is_plain.then_some("This connection is not encrypted. ")}</span>
                     "You have read-only access."
                 </p>
-                <button type="button" class="button small" data-testid="enable-actions" on:click=move |_| is_open.set(true)>
+                <button
+                    type="button"
+                    class="button small"
+                    data-testid="enable-actions"
+                    on:click=move |_| is_open.set(true)
+                >
                     "Enable actions…"
                 </button>
             </section>

@@ -77,7 +77,8 @@ pub(crate) fn RollbackBanner() -> impl IntoView {
                     {icon(Icon::WARN)}
                     <p class="grow">
                         <span class="strong" role="alert">"ZooKeeper went back to an earlier state"</span>
-                        " · noticed " <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
+                        " · noticed "
+                        <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
                         <span class="banner-cause">{notice::rollback(&rollback)}</span>
                     </p>
                 </section>

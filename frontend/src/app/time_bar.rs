@@ -98,7 +98,9 @@ fn time_bar() -> AnyView {
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
             <div class="shown-moment">
-                <time class="num" data-testid="moment" title=move || local_and_utc(at())>{dynamic(move || short_time(at()))}</time>
+                <time class="num" data-testid="moment" title=move || local_and_utc(at())>
+                    {dynamic(move || short_time(at()))}
+                </time>
                 <span class="soft num">{dynamic(day)}</span>
             </div>
             <div class="time-steps">
@@ -207,7 +209,8 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
     let scope = incident.finding.about.path().map(ToString::to_string);
     let note = view! {
         <a class="link" href=router.live_href(Page::Incidents)>
-            {level_mark(level_of(incident.finding.severity))} " " {text::short_finding(incident.finding.code())} " " <span class="mono">{scope}</span>
+            {level_mark(level_of(incident.finding.severity))} " "
+            {text::short_finding(incident.finding.code())} " " <span class="mono">{scope}</span>
         </a>
     };
     Some(note.into_any())

@@ -102,7 +102,13 @@ fn FallbackButton() -> impl IntoView {
         };
 
         Some(view! {
-            <button type="button" class="chip fallback" title=explanation data-testid="fallback" on:click=move |_| is_open.set(true)>
+            <button
+                type="button"
+                class="chip fallback"
+                title=explanation
+                data-testid="fallback"
+                on:click=move |_| is_open.set(true)
+            >
                 "scan" <span class="fallback-age">{scan_age()} " old"</span>
             </button>
             {when(move || is_open.get(), dialog)}
@@ -197,7 +203,9 @@ fn ClusterSelect() -> impl IntoView {
     dynamic(move || {
         let names = names.get();
         if names.len() < 2 {
-            return view! { <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span> }.into_any();
+            return view! {
+                <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span>
+            }.into_any();
         }
 
         let option = |name: String| {

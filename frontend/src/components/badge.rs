@@ -27,7 +27,8 @@ pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) 
     let level = level_of(finding.severity);
     view! {
         <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code().to_string()>
-            {level_mark(level)} <div class="grow">{prose(&finding.statement.to_string())} {evidence_links(&finding.members)} {details}</div>
+            {level_mark(level)}
+            <div class="grow">{prose(&finding.statement.to_string())} {evidence_links(&finding.members)} {details}</div>
         </li>
     }
     .into_any()
@@ -65,7 +66,9 @@ pub(crate) fn recipe_facts(
 /// Marks a znode that the console may not read.
 pub(crate) fn locked_chip() -> AnyView {
     view! {
-        <span class="chip warn locked" title=text::NOT_READABLE data-testid="locked">{sized_icon(Icon::LOCK, "11")} "no read access"</span>
+        <span class="chip warn locked" title=text::NOT_READABLE data-testid="locked">
+            {sized_icon(Icon::LOCK, "11")} "no read access"
+        </span>
     }
     .into_any()
 }

@@ -105,7 +105,14 @@ pub(crate) fn icon_button(
     press: impl Fn() + 'static,
 ) -> AnyView {
     view! {
-        <button type="button" class="icon-button" aria-label=label title=label data-testid=testid on:click=move |_| press()>
+        <button
+            type="button"
+            class="icon-button"
+            aria-label=label
+            title=label
+            data-testid=testid
+            on:click=move |_| press()
+        >
             {icon(symbol)}
         </button>
     }

@@ -118,7 +118,12 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
             {dialog_head(view! { <h2>{title}</h2> <p class="mono soft">{path}</p> }, close)}
             {fields}
             <div class="sheet-actions">
-                <button type="submit" class="button solid" data-testid=format!("{name}-review") prop:disabled=move || error.read().is_some()>
+                <button
+                    type="submit"
+                    class="button solid"
+                    data-testid=format!("{name}-review")
+                    prop:disabled=move || error.read().is_some()
+                >
                     "Review…"
                 </button>
                 <span class="soft" aria-live="polite">{dynamic(move || error.get())}</span>

@@ -238,7 +238,15 @@ pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -
     };
 
     view! {
-        <svg class="sparkline" viewBox="0 0 72 18" width="72" height="18" role="img" aria-label=text preserveAspectRatio="none">
+        <svg
+            class="sparkline"
+            viewBox="0 0 72 18"
+            width="72"
+            height="18"
+            role="img"
+            aria-label=text
+            preserveAspectRatio="none"
+        >
             <polygon points=area></polygon>
             <polyline points=line></polyline>
         </svg>

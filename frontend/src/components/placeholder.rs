@@ -229,7 +229,13 @@ fn scan_progress(read: u64, expected: u64) -> AnyView {
         <div class="empty" data-testid="scanning">
             {sized_icon(Icon::SEARCH, "28")}
             <p class="strong">"Loading all znodes"</p>
-            <div class="meter" role="progressbar" aria-valuemin="0" aria-valuemax="100" aria-valuenow=format!("{share:.0}")>
+            <div
+                class="meter"
+                role="progressbar"
+                aria-valuemin="0"
+                aria-valuemax="100"
+                aria-valuenow=format!("{share:.0}")
+            >
                 <span style:width=format!("{share:.1}%")></span>
             </div>
             <p class="soft num">{ConnectionStatus::Scanning(read, expected).description()}</p>

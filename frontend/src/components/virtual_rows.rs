@@ -188,7 +188,11 @@ fn scroll_container(
             on:focusout=focus_left
         >
             {head}
-            <div class="rows-space" role="presentation" style:height=move || format!("{}px", count.get() as f64 * row.get())>
+            <div
+                class="rows-space"
+                role="presentation"
+                style:height=move || format!("{}px", count.get() as f64 * row.get())
+            >
                 <div
                     class="rows-window"
                     role="presentation"

@@ -211,7 +211,10 @@ pub(crate) fn Audit() -> impl IntoView {
             <header class="page-head audit-head">
                 <h1>"Audit"</h1>
                 <span class="spacer"></span>
-                <FilterField hint="user, path, reason, ticket" label="Filter the audit log by user, path, reason, ticket or ID"/>
+                <FilterField
+                    hint="user, path, reason, ticket"
+                    label="Filter the audit log by user, path, reason, ticket or ID"
+                />
                 {filter_controls(router, has_several_clusters)}
                 {export_links(filters)}
             </header>
@@ -322,7 +325,12 @@ fn export_links(filters: Memo<String>) -> impl IntoView {
     };
 
     view! {
-        <div class="segments exports" role="group" aria-label="Export" title="Download all entries that match the filters">
+        <div
+            class="segments exports"
+            role="group"
+            aria-label="Export"
+            title="Download all entries that match the filters"
+        >
             {link("csv", "CSV")} {link("json", "JSON")} {link("ndjson", "NDJSON")}
         </div>
     }

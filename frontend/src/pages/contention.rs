@@ -235,7 +235,8 @@ fn table_head(history: History) -> AnyView {
         <tr>
             <th scope="col" class="o-path">{name}</th>
             <th scope="col" class="o-map">
-                <span class="hidden-label">"Contention over time"</span> {time_axis(move || history.axis(), AXIS_LABELS)}
+                <span class="hidden-label">"Contention over time"</span>
+                {time_axis(move || history.axis(), AXIS_LABELS)}
             </th>
             <th scope="col" class="o-blocked right">"Blocked time"</th>
             {is_lock.then(|| CURRENT_STATE_COLUMNS.map(title).into_iter().collect_view())}

@@ -217,7 +217,13 @@ pub(crate) fn wait_graph_view(
                 on:wheel=move |event| handle_wheel(graph, &event)
                 on:pointerdown=move |event| handle_drag(graph, &event)
             >
-                <svg width="100%" height="100%" role="group" aria-label="Wait graph: blockers on the left, waiters on the right" aria-description=text::GRAPH_KEYS>
+                <svg
+                    width="100%"
+                    height="100%"
+                    role="group"
+                    aria-label="Wait graph: blockers on the left, waiters on the right"
+                    aria-description=text::GRAPH_KEYS
+                >
                     <defs>
                         {arrow_marker("arrow", "arrow")}
                         {arrow_marker("arrow-critical", "arrow critical")}
@@ -491,7 +497,12 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         let suffix = if any { " (any)" } else { "" };
 
         view! {
-            <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
+            <text
+                class="line-label"
+                x=move || label_position().0.to_string()
+                y=move || label_position().1.to_string()
+                text-anchor="middle"
+            >
                 <title>{lock}</title>
                 {name} {suffix}
             </text>

@@ -219,7 +219,12 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
     });
 
     view! {
-        <li class="finding-row incident-row" data-testid="incident" data-code=incident.finding.code().to_string() data-open=until.is_none().to_string()>
+        <li
+            class="finding-row incident-row"
+            data-testid="incident"
+            data-code=incident.finding.code().to_string()
+            data-open=until.is_none().to_string()
+        >
             {level_word(level_of(incident.finding.severity))}
             <div class="grow">
                 <p class="about">{scope_link(&incident.finding.about)} {muted}</p>

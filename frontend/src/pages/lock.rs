@@ -462,7 +462,12 @@ fn finding_word(finding: &Finding) -> impl IntoView + use<> {
     let class = format!("member-problem {}", level_class(level));
 
     view! {
-        <span class=class title=finding.statement.to_string() data-testid="member-finding" data-code=finding.code().to_string()>
+        <span
+            class=class
+            title=finding.statement.to_string()
+            data-testid="member-finding"
+            data-code=finding.code().to_string()
+        >
             {level_mark(level)} {text::short_finding(finding.code())}
         </span>
     }

@@ -171,7 +171,11 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     let owner = match stat.owner() {
         Some(session) => {
             let session = session.to_string();
-            view! { <span class="mono">{session.clone()}</span> <CopyButton value=session what="session ID"/> }.into_any()
+            view! {
+                <span class="mono">{session.clone()}</span>
+                <CopyButton value=session what="session ID"/>
+            }
+            .into_any()
         }
         None => "none (persistent)".into_any(),
     };

@@ -107,7 +107,9 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
         {problems}
         {verdict.map(|(symbol, label)| view! { <span class="soft no-problems">{icon(symbol)} {label}</span> })}
         <span class="spacer"></span>
-        {has_evidence.then(|| view! { <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span> })}
+        {has_evidence.then(|| view! {
+            <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span>
+        })}
     }
 }
 
@@ -198,7 +200,9 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
             </td>
             <td class=problem>{text_of(queue, worst)}</td>
             <td class="o-trend">{depth_trend(queue)}</td>
-            <td class="right num strong" data-label="Items">{text_of(queue, |queue| format_number(u64::from(queue.depth)))}</td>
+            <td class="right num strong" data-label="Items">
+                {text_of(queue, |queue| format_number(u64::from(queue.depth)))}
+            </td>
             <td class="right" data-label="Oldest item">{oldest_item_age(queue)}</td>
             <td class="right num" data-label="In/s">{text_of(queue, |queue| format_rate(queue.in_rate))}</td>
             <td class="right num" data-label="Out/s">{text_of(queue, |queue| format_rate(queue.out_rate))}</td>

@@ -339,9 +339,14 @@ fn row(
                 <span class="only-narrow quiet">" ago"</span>
             </span>
             <span class="c-size right num" role="gridcell">{text_of(item, size)}</span>
-            <span class="c-preview mono soft" role="gridcell"><span class="cut">{text_of(item, data_preview)}</span></span>
+            <span class="c-preview mono soft" role="gridcell">
+                <span class="cut">{text_of(item, data_preview)}</span>
+            </span>
             <span class="c-taken mono" role="gridcell">{taken_by(item)}</span>
-            <span class="c-action" role="gridcell">{primary_action(context, item)} {menu_button(context, name.clone())}</span>
+            <span class="c-action" role="gridcell">
+                {primary_action(context, item)}
+                {menu_button(context, name.clone())}
+            </span>
         </div>
     }
     .into_any()
@@ -519,7 +524,12 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
                 <span class="spacer"></span>
                 {primary_action(context, item)}
                 {menu_button(context, menu_name)}
-                <button type="button" class="icon-button" aria-label="Close" on:click=move |_| router.set_query("item", "")>
+                <button
+                    type="button"
+                    class="icon-button"
+                    aria-label="Close"
+                    on:click=move |_| router.set_query("item", "")
+                >
                     {icon(Icon::CLOSE)}
                 </button>
             </header>

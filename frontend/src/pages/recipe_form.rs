@@ -344,8 +344,13 @@ fn recognised_paths(trial: &RecipeTrial) -> impl IntoView + use<> {
         })}
         {(shown > 0).then(|| view! { <ul class="lines matches">{rows}</ul> })}
         {(shown > 0 && rest > 0).then(|| footnote(text::more(rest)))}
-        <div class="toml-head"><span class="soft">"Configuration for zooscope.toml"</span> <CopyButton value=toml.clone() what="configuration"/></div>
-        <pre class="data" tabindex="0" aria-label="Configuration for zooscope.toml" data-testid="trial-toml">{toml}</pre>
+        <div class="toml-head">
+            <span class="soft">"Configuration for zooscope.toml"</span>
+            <CopyButton value=toml.clone() what="configuration"/>
+        </div>
+        <pre class="data" tabindex="0" aria-label="Configuration for zooscope.toml" data-testid="trial-toml">
+            {toml}
+        </pre>
     }
 }
 

@@ -107,10 +107,17 @@ fn declaration_row(
     };
 
     view! {
-        <li class="line declared" data-testid="declared-row" data-name=declaration.name.clone() data-kept=is_saved.to_string()>
+        <li
+            class="line declared"
+            data-testid="declared-row"
+            data-name=declaration.name.clone()
+            data-kept=is_saved.to_string()
+        >
             <span class="strong">{declaration.name.clone()}</span>
             <span class="soft">{kind}</span>
-            <span class="mono grow"><span class="cut" title=declaration.path.clone()>{declaration.path.clone()}</span></span>
+            <span class="mono grow">
+                <span class="cut" title=declaration.path.clone()>{declaration.path.clone()}</span>
+            </span>
             <span class="mono soft cut members" title=declaration.members.clone()>{declaration.members.clone()}</span>
             {origin}
         </li>

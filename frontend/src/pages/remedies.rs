@@ -89,7 +89,12 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
                 <span class="strong">{dynamic(move || name.get())}</span>
                 <span class="mono soft">{path_suffix(&path)}</span>
             </summary>
-            <ol class="remedies" aria-label=move || format!("Options for {}, safest first", name.get().unwrap_or_default())>{rows}</ol>
+            <ol
+                class="remedies"
+                aria-label=move || format!("Options for {}, safest first", name.get().unwrap_or_default())
+            >
+                {rows}
+            </ol>
         </details>
     }
     .into_any()
@@ -116,7 +121,13 @@ fn remedy_row(
         .then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
 
     view! {
-        <li class="remedy" class:refused=move || !offered.get() data-testid="remedy" data-kind=json_name(&kind) data-offered=move || offered.get().to_string()>
+        <li
+            class="remedy"
+            class:refused=move || !offered.get()
+            data-testid="remedy"
+            data-kind=json_name(&kind)
+            data-offered=move || offered.get().to_string()
+        >
             <div class="remedy-text">
                 <p><span class="strong">{text::remedy_title(kind)}</span> " " {dynamic(not_offered_chip)}</p>
                 <p class="soft">{dynamic(move || reason.with(|reason| prose(&text::as_sentence(reason))))}</p>

@@ -115,7 +115,13 @@ pub(crate) fn Search() -> impl IntoView {
     let has_large_znodes = move || search.all_data.get() || truncated.get() > 0;
 
     view! {
-        <section class="page" class:scrolls=move || state.get() != State::Rows aria-label="Search" data-testid="search-page" on:keydown=handle_arrow>
+        <section
+            class="page"
+            class:scrolls=move || state.get() != State::Rows
+            aria-label="Search"
+            data-testid="search-page"
+            on:keydown=handle_arrow
+        >
             <header class="page-head search-head">
                 <h1>"Search"</h1>
                 <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true/>

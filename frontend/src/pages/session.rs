@@ -69,7 +69,9 @@ pub(crate) fn session_page(id: String) -> AnyView {
         )
     };
 
-    let title = view! { <h1 class="path-title mono">{id.clone()} <CopyButton value=id.clone() what="session ID"/></h1> };
+    let title = view! {
+        <h1 class="path-title mono">{id.clone()} <CopyButton value=id.clone() what="session ID"/></h1>
+    };
     let facts = move || session.read().as_ref().map(client_facts);
 
     view! {
@@ -95,10 +97,14 @@ fn client_facts(session: &Session) -> impl IntoView + use<> {
 
     view! {
         <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
-        {client.map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
+        {client.map(|client| view! {
+            <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span>
+        })}
         {server.map(|server| view! { <span class="mono">"→\u{a0}" {server}</span> })}
         {last_operation.map(|operation| view! { <span title="Last operation" class="mono">{operation}</span> })}
-        {(connected == Some(false)).then(|| view! { <span class="warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> })}
+        {(connected == Some(false)).then(|| view! {
+            <span class="warn" title=text::NOT_CONNECTED_HINT>"not connected"</span>
+        })}
     }
 }
 
@@ -193,7 +199,13 @@ fn membership_section(
         let button = holding.then(|| release_membership(membership));
 
         view! {
-            <li class="line" data-row="" tabindex="0" data-testid=if holding { "session-holds" } else { "session-waits" } data-path=lock.clone()>
+            <li
+                class="line"
+                data-row=""
+                tabindex="0"
+                data-testid=if holding { "session-holds" } else { "session-waits" }
+                data-path=lock.clone()
+            >
                 <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
                 <a class="link mono grow" href=router.live_href(Page::Lock(lock.clone()))>{path_text(&lock)}</a>
                 {dynamic(facts)}
@@ -246,7 +258,9 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
 
     let row = move |path: String| {
         view! {
-            <li class="line"><a class="link mono grow" href=router.live_href(Page::Tree(Some(path.clone())))>{path_text(&path)}</a></li>
+            <li class="line">
+                <a class="link mono grow" href=router.live_href(Page::Tree(Some(path.clone())))>{path_text(&path)}</a>
+            </li>
         }
     };
 

@@ -106,7 +106,9 @@ fn sign_in_error() -> Option<SignInError> {
 fn open_console_button() -> AnyView {
     view! {
         <div class="sign-in-form">
-            <button type="button" class="button" autofocus=true on:click=move |_| leave_sign_in_page()>"Open console"</button>
+            <button type="button" class="button" autofocus=true on:click=move |_| leave_sign_in_page()>
+                "Open console"
+            </button>
         </div>
     }
     .into_any()

@@ -146,7 +146,10 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
             data-blocker=blocker.to_string()
             data-path=lock.clone()
         >
-            <span class="c-waiter fill" role="gridcell"><span class="marker waits" aria-hidden="true"></span> {dynamic(name(waiter))}</span>
+            <span class="c-waiter fill" role="gridcell">
+                <span class="marker waits" aria-hidden="true"></span>
+                {dynamic(name(waiter))}
+            </span>
             <span class="c-blocker fill" role="gridcell">
                 <span class="only-narrow quiet">
                     <span aria-hidden="true">"→"</span> <span class="hidden-label">"Waits for"</span>

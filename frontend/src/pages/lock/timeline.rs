@@ -353,7 +353,11 @@ fn tools(state: TimelineState) -> AnyView {
             {icon_button("Zoom in", Icon::PLUS, None, move || state.zoom(ZOOM_FACTOR))}
             <button type="button" class="button small" on:click=move |_| state.show_latest()>"Latest"</button>
             <span class="spacer"></span>
-            <p class="legend quiet">{legend_entry("held", "holds")} {legend_entry("wait", "waits")} {dynamic(long_waits)}</p>
+            <p class="legend quiet">
+                {legend_entry("held", "holds")}
+                {legend_entry("wait", "waits")}
+                {dynamic(long_waits)}
+            </p>
             {option_control("Form", "as", &FORMS)}
         </div>
     }

@@ -315,17 +315,22 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
         ..
     } = fields;
 
-    let input = |label: &'static str,
-                 kind: &'static str,
-                 hint: &'static str,
-                 field: RwSignal<String>| {
-        view! {
-            <label class="form-field">
-                <span>{label}</span>
-                <input type=kind placeholder=hint autocomplete="off" spellcheck="false" data-testid=format!("acl-{kind}") bind:value=field/>
-            </label>
-        }
-    };
+    let input =
+        |label: &'static str, kind: &'static str, hint: &'static str, field: RwSignal<String>| {
+            view! {
+                <label class="form-field">
+                    <span>{label}</span>
+                    <input
+                        type=kind
+                        placeholder=hint
+                        autocomplete="off"
+                        spellcheck="false"
+                        data-testid=format!("acl-{kind}")
+                        bind:value=field
+                    />
+                </label>
+            }
+        };
 
     let password_hint = if digest.with_value(String::is_empty) {
         ""

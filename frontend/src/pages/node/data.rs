@@ -217,7 +217,9 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
     Some(view! {
         <p class="quiet footnote">
             <span data-testid="layers">{label}</span> " "
-            <button type="button" class="link" data-testid="framing" on:click=move |_| state.toggle_decoding()>{button}</button>
+            <button type="button" class="link" data-testid="framing" on:click=move |_| state.toggle_decoding()>
+                {button}
+            </button>
         </p>
     })
 }
@@ -248,9 +250,9 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
         view! { <button type="button" class="link" data-testid="show-more" on:click=show_more>"Show more"</button> }
     });
     let limit = is_limited.then_some("At most 8 MiB are decompressed. ");
-    Some(
-        view! { <p class="quiet footnote" data-testid="data-rest">"Only the beginning is shown. " {limit} {button}</p> },
-    )
+    Some(view! {
+        <p class="quiet footnote" data-testid="data-rest">"Only the beginning is shown. " {limit} {button}</p>
+    })
 }
 
 fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoView {

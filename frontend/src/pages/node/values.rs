@@ -149,7 +149,12 @@ fn change(
     let difference = move || opened.get().then(|| data_diff(&before, &after));
 
     view! {
-        <details class="fold" id=is_selected.then_some(SELECTED_ID) open=is_selected on:toggle=move |_| opened.set(true)>
+        <details
+            class="fold"
+            id=is_selected.then_some(SELECTED_ID)
+            open=is_selected
+            on:toggle=move |_| opened.set(true)
+        >
             <summary>{format!("Version {version}")} " " <span class="quiet">{age(modified)}</span></summary>
             {dynamic(difference)}
             {incomplete.map(footnote)}

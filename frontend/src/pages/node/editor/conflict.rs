@@ -149,8 +149,12 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize
     };
 
     let is_same = versions.iter().all(|lines| *lines == versions[0]);
-    view! { <div class=format!("merge-row mono {class}") class:same=is_same>{[0, 1, 2].map(cell).into_iter().collect_view()}</div> }
-        .into_any()
+    view! {
+        <div class=format!("merge-row mono {class}") class:same=is_same>
+            {[0, 1, 2].map(cell).into_iter().collect_view()}
+        </div>
+    }
+    .into_any()
 }
 
 fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>) -> AnyView {
@@ -171,7 +175,13 @@ fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>
 
         view! {
             <label>
-                <input type="radio" name=format!("conflict-{index}") data-testid=testid prop:checked=is_chosen on:change=choose/>
+                <input
+                    type="radio"
+                    name=format!("conflict-{index}")
+                    data-testid=testid
+                    prop:checked=is_chosen
+                    on:change=choose
+                />
                 " " {label}
             </label>
         }
