@@ -94,6 +94,7 @@ impl ConnectionStatus {
             Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
             Self::Failed(error) => error,
         };
+
         text.to_owned()
     }
 }

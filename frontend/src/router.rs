@@ -154,6 +154,7 @@ impl Route {
     /// The znode of an event, with the change of its data opened.
     pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
         let route = Self::new(cluster, Page::Tree(Some(event.path.as_ref()?.to_string())));
+
         match event
             .previous_zxid
             .filter(|_| event.kind == EventKind::DataChanged)
@@ -217,6 +218,7 @@ impl Route {
             .query
             .iter()
             .map(|(key, value)| (key.as_str(), value.as_str()));
+
         for (index, (key, value)) in names.into_iter().chain(rest).enumerate() {
             text.push(if index == 0 { '?' } else { '&' });
             text.push_str(&encode(key, false));

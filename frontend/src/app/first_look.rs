@@ -60,6 +60,7 @@ role = "admin"
 password = "HASH"
 "#
     );
+
     let content = view! {
         <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
         <p>"1. Run " <code>"zooscope hash-password"</code> " to get the HASH."</p>

@@ -31,6 +31,7 @@ pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + 
 pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let reason = Memo::new(move |_| user.freeze_reason());
+
     dynamic(move || {
         reason.get().map(|reason| {
             view! {
@@ -115,5 +116,6 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
             </div>
         </form>
     };
+
     modal("ask", title, "freeze-dialog", close, content)
 }

@@ -22,6 +22,7 @@ struct Outage {
 pub(crate) fn OutageBanner() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
+
     let outage = Memo::new(move |_| match stream.connection.get() {
         ConnectionState::Offline => {
             console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE)
@@ -47,6 +48,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
         } = outage.get()?;
 
         let last_known = (!cluster.unavailable.get()).then_some(text::LAST_KNOWN_STATE);
+
         Some(view! {
             " · " <span class="mono">{address}</span>
             " · since " <time class="num" title=local_and_utc(since)>{local_seconds(since)}</time> " (" {age(since)} ")"
@@ -70,6 +72,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
 pub(crate) fn RollbackBanner() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let rollback = Memo::new(move |_| cluster.info.read().as_ref()?.rollback);
+
     dynamic(move || {
         rollback.get().map(|rollback| {
             view! {
@@ -107,6 +110,7 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::Stale => ("No live data from ZooKeeper", text::NO_ANSWER_CAUSE),
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };
+
     let cause = text::as_sentence(info.error.as_deref().unwrap_or(usual_cause));
 
     Some(Outage {

@@ -30,6 +30,7 @@ pub(crate) fn listen(
         }
 
         let mut handled = true;
+
         match event.key().as_str() {
             key if after_g => handled = open_page_for(router, key),
             "g" => g_pressed.set_value(true),

@@ -82,6 +82,7 @@ fn time_bar() -> AnyView {
     let history = expect_context::<History>();
     let clock = expect_context::<Stream>().clock;
     let dragged = RwSignal::new(None::<Timestamp>);
+
     Effect::new(move || {
         let Some(at) = dragged.get() else { return };
         let open = move || {

@@ -24,6 +24,7 @@ pub(crate) fn TopBar(
 ) -> impl IntoView {
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
+
     let read_only = Memo::new(move |_| {
         if stream
             .server
@@ -154,6 +155,7 @@ fn ThemeButton() -> impl IntoView {
     };
 
     let label = move || format!("Theme: {}. Click to change", theme.get().name());
+
     view! {
         <button
             type="button"

@@ -202,6 +202,7 @@ struct UserSessions {
 fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
     let close = move || open.set(false);
     let toasts = expect_context::<Toasts>();
+
     let user_sessions = UserSessions {
         sessions: use_fetch(|| Some(()), |()| api::sign_ins()),
         working: RwSignal::default(),
@@ -259,6 +260,7 @@ fn row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + 
     } else {
         session.agent.clone()
     };
+
     let times = format!(
         "signed in {} ago, last used {} ago, expires in {}",
         format_duration(session.age_ms),

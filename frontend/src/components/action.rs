@@ -190,6 +190,7 @@ pub(crate) fn release_lock(
             |lock: &Lock| recipe_disabled_reason(lock.protection.as_ref(), lock.confidence);
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
     };
+
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
     release_button(button, path, move || holder.get(), disabled_reason)
 }
@@ -213,6 +214,7 @@ pub(crate) fn release_member(
             Some(lock) => recipe_disabled_reason(lock.protection.as_ref(), lock.confidence),
         }
     };
+
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
     release_button(button, path, move || member.get(), disabled_reason)
 }
@@ -268,6 +270,7 @@ pub(crate) fn item_button(
 
     let path = queue.clone();
     let target = move || item.read().as_ref().map(|item| item.path.clone());
+
     let review = move |reviews: Reviews| {
         if let Some(seen) = item.get_untracked().as_ref().map(expected_item) {
             reviews.start(queue.clone(), action(seen.target()), Some(seen));

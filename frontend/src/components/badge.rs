@@ -25,6 +25,7 @@ pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {
 
 pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) -> AnyView {
     let level = level_of(finding.severity);
+
     view! {
         <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code().to_string()>
             {level_mark(level)}
@@ -91,6 +92,7 @@ fn environment_label(environment: &Environment) -> Option<AnyView> {
     let label = text::environment(environment)?;
     let class = format!("environment env-{}", json_name(&environment.colour));
     let production = environment.production;
+
     let label = view! {
         <span
             class=class
@@ -102,6 +104,7 @@ fn environment_label(environment: &Environment) -> Option<AnyView> {
             {production.then(|| icon(Icon::SHIELD))} <span class="cut">{label}</span>
         </span>
     };
+
     Some(label.into_any())
 }
 

@@ -243,6 +243,7 @@ pub(crate) fn CopyButton(
         event.stop_propagation();
         event.prevent_default();
         let value = value.get_untracked();
+
         spawn_local(async move {
             if write_clipboard(&value).await {
                 copied.set(true);
@@ -301,11 +302,13 @@ pub(crate) fn shell_quote(word: &str) -> String {
 pub(crate) async fn write_clipboard(value: &str) -> bool {
     let has_clipboard =
         js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);
+
     if has_clipboard && window().is_secure_context() {
         return JsFuture::from(window().navigator().clipboard().write_text(value))
             .await
             .is_ok();
     }
+
     let Ok(field) = document().create_element("textarea") else {
         return false;
     };

@@ -50,11 +50,13 @@ fn open_on_mount() -> NodeRef<DialogElement> {
     let dialog = NodeRef::<DialogElement>::new();
     // Browsers restore the focus only when a dialog is closed, not when it is removed.
     let before = StoredValue::new_local(document().active_element());
+
     on_cleanup(move || {
         let before = before.try_get_value().flatten();
         // The page cannot be focused until the dialog is gone.
         request_animation_frame(move || restore_focus(before));
     });
+
     Effect::new(move || {
         if let Some(dialog) = dialog.get()
             && !dialog.open()
@@ -130,6 +132,7 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
             </div>
         </form>
     };
+
     modal("ask", title, &format!("{name}-dialog"), close, content)
 }
 

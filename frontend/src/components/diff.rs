@@ -64,6 +64,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 
     let lines = number_lines(diff_lines(before, after));
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
+
     let part = |(index, lines): (usize, &&[NumberedLine])| {
         let folded = folded_range(
             lines[0].line.kind,
@@ -84,6 +85,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
     };
 
     let parts = parts.iter().enumerate().map(part).collect_view();
+
     view! {
         <div class="diff mono" role="group" aria-label="Changes" tabindex="0" data-testid="diff">{parts}</div>
         {line_end_note(before, after).map(footnote)}
@@ -94,9 +96,11 @@ fn diff_view(before: &str, after: &str) -> AnyView {
 fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
     let mut before = 0;
     let mut after = 0;
+
     let number = |line: DiffLine| {
         before += usize::from(line.kind != DiffKind::Added);
         after += usize::from(line.kind != DiffKind::Removed);
+
         NumberedLine {
             number: if line.kind == DiffKind::Removed {
                 before
@@ -106,6 +110,7 @@ fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
             line,
         }
     };
+
     lines.into_iter().map(number).collect()
 }
 
@@ -123,6 +128,7 @@ pub(crate) fn folded_range(
         }
         DiffKind::Removed | DiffKind::Added => MAX_CHANGED..length,
     };
+
     // A fold takes one line itself.
     if folded.len() > 1 { folded } else { 0..0 }
 }

@@ -40,6 +40,7 @@ pub(crate) fn track_drag(
 
     let listeners = Rc::new(RefCell::new(vec![moved]));
     let to_remove = Rc::clone(&listeners);
+
     let end = move || {
         to_remove
             .borrow_mut()

@@ -172,6 +172,7 @@ pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
             .collect_view()
             .into_any()
     };
+
     sentence.split('`').enumerate().map(part).collect_view()
 }
 

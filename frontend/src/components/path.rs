@@ -63,6 +63,7 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
     };
 
     let mut parts = Vec::new();
+
     for ancestor in parents.into_iter().chain([path.to_owned()]) {
         let name = ancestor.rsplit('/').next().unwrap_or_default().to_owned();
         let is_root = name.is_empty();

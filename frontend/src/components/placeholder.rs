@@ -75,6 +75,7 @@ pub(crate) fn absence_state(icon: Icon, title: &'static str, body: impl Into<Str
 /// Like [`absence_state`], for a section of a page.
 pub(crate) fn absence_note(text: &'static str) -> AnyView {
     let cluster = expect_context::<ClusterState>();
+
     dynamic(move || {
         footnote(if cluster.has_evidence.get() {
             text
@@ -98,6 +99,7 @@ pub(crate) fn blind_spots() -> AnyView {
             .collect();
         (!notes.is_empty()).then(|| notes.join(" "))
     });
+
     let note = |notes: String| view! { <p class="quiet footnote blind-spots" data-testid="blind-spots">{notes}</p> };
     dynamic(move || notes.get().map(note)).into_any()
 }
@@ -199,6 +201,7 @@ pub(crate) fn loading_state_of(
     rows: usize,
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
+
     dynamic(move || {
         if let Some(error) = refusal() {
             return error_state("This view is not available", error);

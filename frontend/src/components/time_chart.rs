@@ -84,6 +84,7 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static, count: i
             .map(label)
             .collect_view()
     };
+
     view! { <svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg> }.into_any()
 }
 

@@ -76,6 +76,7 @@ impl ListHandle {
             let tick = move || {
                 let _ = ticks.try_update(|ticks| *ticks = ticks.wrapping_add(1));
             };
+
             match order.with(|order| order.next_update_ms) {
                 Some(0) => {
                     if let Ok(frame) = request_animation_frame_with_handle(tick) {
@@ -139,6 +140,7 @@ pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
         };
         keyed_rows(move || slice(range.get()), row)
     };
+
     scroll_container(handle, kind, head, count, Box::new(rows))
 }
 
@@ -217,12 +219,14 @@ pub(crate) fn rows_box(
             count.get()
         )
     };
+
     view! { <div class=format!("rows-box {class}") style:height=height>{rows.into_any()}</div> }
         .into_any()
 }
 
 fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
     let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
+
     Effect::new(move || {
         let Some(element) = element.get() else { return };
 
@@ -232,6 +236,7 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
                 f64::from(measured.client_width()),
                 f64::from(measured.client_height()),
             );
+
             // Hidden lists keep their last size.
             if now.0 > 0.0 {
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
@@ -240,6 +245,7 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
 
         measure();
         let changed = Closure::<dyn FnMut()>::new(measure);
+
         if let Ok(resize_observer) = web_sys::ResizeObserver::new(changed.as_ref().unchecked_ref())
         {
             resize_observer.observe(&element);

@@ -57,6 +57,7 @@ impl ZnodeData {
             .filter(|text| json::is_valid(text, self.truncated))
             .map(|_| DataFormat::Json);
         let plain = text.map(text_format);
+
         let formats = if !self.is_printable() {
             let protobuf = protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf);
             [
@@ -70,6 +71,7 @@ impl ZnodeData {
         } else {
             [plain, json, Some(DataFormat::Hex), Some(DataFormat::Base64)]
         };
+
         formats.into_iter().flatten().collect()
     }
 
@@ -83,6 +85,7 @@ impl ZnodeData {
     /// Stops soon after `max` bytes of text. Formats that are not valid for the data are empty.
     pub fn render(&self, format: DataFormat, max: usize) -> String {
         let text = self.text().unwrap_or_default();
+
         match format {
             DataFormat::Text | DataFormat::Xml | DataFormat::Yaml => {
                 escape_invisible(&text[..text.ceil_char_boundary(max.saturating_add(1))])
@@ -122,6 +125,7 @@ fn text_format(text: &str) -> DataFormat {
     let mut entries = trimmed
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
+
     if trimmed.starts_with('<') && trimmed.ends_with('>') {
         DataFormat::Xml
     } else if trimmed.starts_with("---\n") || (trimmed.contains('\n') && entries.all(is_entry)) {
@@ -134,6 +138,7 @@ fn text_format(text: &str) -> DataFormat {
 /// Stops soon after `max` bytes of text.
 fn hex(data: &[u8], max: usize) -> String {
     let mut text = String::new();
+
     for (index, line) in data.chunks(16).enumerate() {
         if text.len() > max {
             break;
@@ -153,6 +158,7 @@ fn hex(data: &[u8], max: usize) -> String {
             digits(left),
             digits(right)
         ));
+
         text.extend(line.iter().map(|byte| {
             if (0x20..0x7f).contains(byte) {
                 *byte as char

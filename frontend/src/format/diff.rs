@@ -38,6 +38,7 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
 
     let mut next_before = 0;
     let mut next_after = 0;
+
     for (same_before, same_after) in common_lines(&before, &after) {
         push(DiffKind::Removed, &before[next_before..same_before]);
         push(DiffKind::Added, &after[next_after..same_after]);
@@ -143,6 +144,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
     };
 
     let mut next = [0; 3];
+
     for line in in_all {
         if line != next {
             push(next, line);
@@ -164,9 +166,11 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     let mut next_before = 0;
     let mut next_after = 0;
     let end = (before.len(), after.len());
+
     for (in_before, in_after) in common_lines(before, after).into_iter().chain([end]) {
         let removed = next_before..in_before;
         let added = next_after..in_after;
+
         if removed.len() == added.len() {
             // Nothing may follow a line without line end.
             let has_line_end = |line: &Line| line.text.ends_with('\n');
@@ -180,8 +184,8 @@ fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
         next_before = in_before + 1;
         next_after = in_after + 1;
     }
-    pairs.pop();
 
+    pairs.pop();
     pairs
 }
 
@@ -244,6 +248,7 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
 
     let mut in_string = false;
     let mut escaped = false;
+
     for (index, character) in text.bytes().enumerate() {
         if in_string {
             in_string = escaped || character != b'"';
@@ -265,8 +270,8 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
             _ => {}
         }
     }
-    end_line(text.len(), depth);
 
+    end_line(text.len(), depth);
     lines
 }
 
@@ -306,8 +311,10 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
 fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
+
     for edits in 0..=MAX_EDITS {
         let mut row = Vec::with_capacity(edits + 1);
+
         for removed in 0..=edits {
             let mut line = after_edit(reached.last(), removed);
             let same = |line: usize| {
@@ -343,6 +350,7 @@ fn after_edit(previous: Option<&Vec<usize>>, removed: usize) -> usize {
 
 fn trace_back(reached: &[Vec<usize>], mut removed: usize) -> Vec<(usize, usize)> {
     let mut common = Vec::new();
+
     for edits in (0..reached.len()).rev() {
         let previous = edits.checked_sub(1).map(|edits| &reached[edits]);
         let start = after_edit(previous, removed);
@@ -355,8 +363,8 @@ fn trace_back(reached: &[Vec<usize>], mut removed: usize) -> Vec<(usize, usize)>
             removed -= 1;
         }
     }
-    common.reverse();
 
+    common.reverse();
     common
 }
 

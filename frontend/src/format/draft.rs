@@ -45,6 +45,7 @@ impl Draft {
         let is_binary = draft
             .text
             .contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
+
         // Mixed line ends would change.
         (!is_binary && draft.data()? == data).then_some(draft)
     }

@@ -145,6 +145,7 @@ pub fn browser_name(agent: &str) -> String {
         .iter()
         .find(|(token, _)| agent.contains(token))
         .map(|(_, name)| *name);
+
     match (browser, system) {
         (Some(browser), Some(system)) => format!("{} on {system}", browser.trim_end()),
         (Some(browser), None) => browser.trim_end().to_owned(),

@@ -16,11 +16,13 @@ pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
     let mut parts = Vec::new();
     let mut rest = sentence;
     let mut from = 0;
+
     while let Some(index) = rest[from..].find(ZONE) {
         let end = from + index + ZONE.len();
         let start = end.checked_sub(EXAMPLE.len());
         let timestamp = start
             .and_then(|start| Some((start, parse_timestamp(rest.get(start..end - ZONE.len())?)?)));
+
         match timestamp {
             Some((start, millis)) => {
                 parts.extend([TextPart::Text(&rest[..start]), TextPart::Timestamp(millis)]);

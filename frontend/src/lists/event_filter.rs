@@ -36,6 +36,7 @@ impl EventFilter {
     /// Invalid terms are collected in `invalid_terms` and ignored.
     pub fn parse(text: &str) -> Self {
         let mut filter = Self::default();
+
         for term in text.split_whitespace() {
             match term.split_once(':') {
                 Some(("path", pattern)) => match PathPattern::parse_filter(pattern) {

@@ -70,6 +70,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             .as_ref()
             .map(|target| merge_order(target, new_keys));
         let (last_time, last_tick) = before.last_change;
+
         let wait = match target {
             // Content that arrives between two ticks brings no new rows.
             Some(_) => (tick == last_tick).then_some(0),
@@ -78,6 +79,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
                 .contains(&(now - last_time))
                 .then(|| last_time + REORDER_INTERVAL_MS - now),
         };
+
         if wait.is_some() {
             return Self {
                 next_update_ms: wait,
@@ -88,6 +90,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
 
         let target = target.unwrap_or_else(|| new_keys.to_vec());
         let keys = step_towards(&keys, &target, visible);
+
         if keys == target {
             // Newer changes wait for the next reordering.
             let next_update = (keys != new_keys).then_some(REORDER_INTERVAL_MS);
@@ -116,6 +119,7 @@ fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     if old_keys == new_keys {
         return new_keys.to_vec();
     }
+
     let new: HashSet<&K> = new_keys.iter().collect();
     let old: HashSet<&K> = old_keys.iter().collect();
     let remaining = old_keys.iter().filter(|key| new.contains(key));

@@ -107,6 +107,7 @@ impl TreeRows {
                 length,
                 siblings,
             });
+
             self.length += length;
         }
     }
@@ -118,6 +119,7 @@ impl TreeRows {
 
         let total = directory.total.max(directory.start + directory.names.len());
         let mut open_children: Vec<(usize, String)> = Vec::new();
+
         let prefix = if path == "/" {
             "/".to_owned()
         } else {
@@ -140,6 +142,7 @@ impl TreeRows {
 
         open_children.sort();
         let mut from = 0;
+
         for (index, child) in open_children {
             self.push(path, depth, from, index + 1 - from, total);
             self.append_children(&child, depth + 1);
@@ -217,6 +220,7 @@ impl TreeRows {
     /// The range of children that is visible, by directory.
     pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
         let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
+
         for (run, part) in self
             .runs_in(range)
             .filter(|(run, _)| !run.parent.is_empty())

@@ -26,6 +26,7 @@ pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<us
 pub fn scroll_to(index: usize, row_height: f64, top: f64, height: f64) -> Option<f64> {
     let start = index as f64 * row_height;
     let end = (index + 1) as f64 * row_height;
+
     if start < top {
         Some(start)
     } else if end > top + height {

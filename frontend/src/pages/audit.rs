@@ -173,6 +173,7 @@ pub(crate) fn Audit() -> impl IntoView {
 
     let server = expect_context::<Stream>().server.get_untracked();
     let has_several_clusters = server.is_some_and(|server| server.clusters.len() > 1);
+
     let class = if has_several_clusters {
         "t-audit several"
     } else {
@@ -222,6 +223,7 @@ pub(crate) fn Audit() -> impl IntoView {
             {dynamic(outdated)}
         </section>
     };
+
     split_page(list.into_any(), selected, audit_entry_page)
 }
 

@@ -73,6 +73,7 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
                 view! { <pre class="data" tabindex="0">{json}</pre> }.into_any()
             }
         };
+
         section("Plan", (), shown)
     });
 
@@ -262,6 +263,7 @@ pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
         Some(AuditOutcome::Unknown) => Level::Warn,
         Some(AuditOutcome::Denied) | None => Level::Info,
     };
+
     view! {
         <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
     }

@@ -95,6 +95,7 @@ impl MapState {
                 from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS),
                 ..range
             };
+
             let timeline = match is_lock {
                 true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS)
                     .await
@@ -113,6 +114,7 @@ impl MapState {
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
     let history = expect_context::<History>();
+
     let map = MapState {
         history,
         router,
@@ -122,6 +124,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 
     let rows = Memo::new(move |_| row_names(summary, history));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
+
     let class = move || {
         if is_empty.get() {
             "summary o-locks none"
@@ -377,6 +380,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
         let last = untrack(|| map.last_column());
         let current = column.get_untracked().unwrap_or(last);
         let select = |column: usize| map.select(&name.read_value(), column.min(last));
+
         match event.key().as_str() {
             "ArrowLeft" => select(current.saturating_sub(1)),
             "ArrowRight" => select(current + 1),
@@ -387,8 +391,8 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
             "Enter" => map.open(),
             _ => return,
         }
-        event.prevent_default();
 
+        event.prevent_default();
         event.stop_propagation();
     };
 

@@ -246,6 +246,7 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
 
     let path = event.path.as_ref().map(|path| path.to_string());
     let target = event_route(&event);
+
     let open = move || {
         if let Some(target) = target.clone() {
             router.navigate(target);
@@ -253,6 +254,7 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
     };
 
     let is_gap = event.kind == EventKind::Gap;
+
     view! {
         <div
             {..row_attributes("event-row", index, open)}

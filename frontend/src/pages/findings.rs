@@ -62,6 +62,7 @@ pub(crate) fn Findings() -> impl IntoView {
     let more = move || {
         let shown = rows.with(Vec::len);
         let total = counts.read().as_ref().map_or(0, |(total, _)| *total);
+
         (total as usize > shown && limit.get() < MAX_ROWS).then(|| {
             view! {
                 <p class="footnote">
@@ -140,6 +141,7 @@ fn kind_filter(counts: &[FindingCount], code: Memo<Option<FindingCode>>) -> impl
 
 pub(crate) fn finding_row(finding: &Finding) -> impl IntoView + use<> {
     let level = level_of(finding.severity);
+
     view! {
         <li class="finding-row" tabindex="-1" data-testid="finding-row" data-code=finding.code().to_string()>
             {level_word(level)}

@@ -478,6 +478,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
                 .iter()
                 .any(|node| Some(node.session) == session && node.deadlocked)
         };
+
         is_deadlocked(from) && is_deadlocked(to)
     });
 
@@ -532,6 +533,7 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
     let focus_neighbour = |direction: Direction| {
         let first = || graph.diagram.read_untracked().nodes.first().cloned();
         let current = graph.focused.get_untracked().or_else(first);
+
         let next = current.and_then(|current| {
             graph
                 .layout
@@ -560,8 +562,8 @@ fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
         }
         _ => return,
     }
-    event.prevent_default();
 
+    event.prevent_default();
     event.stop_propagation();
 }
 

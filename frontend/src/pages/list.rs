@@ -259,6 +259,7 @@ pub(crate) fn detail_head(
     facts: impl IntoView + 'static,
 ) -> AnyView {
     let router = expect_context::<Router>();
+
     view! {
         <header class="page-head">
             {back_link(router)}
@@ -301,6 +302,7 @@ pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
             </span>
         }
     };
+
     view! { <div class="row head" role="row" aria-rowindex="1">{columns.iter().map(title).collect_view()}</div> }
         .into_any()
 }
@@ -353,6 +355,7 @@ pub(crate) fn row_attributes(
     open: impl Fn() + Clone + 'static,
 ) -> impl Attribute {
     let open_by_key = open.clone();
+
     view! {
         <{..}
             role="row"

@@ -196,6 +196,7 @@ fn member_list(
                     .find(|member| member.path.as_str() == path)
                     .cloned()
             });
+
             member_row(
                 MemberRow {
                     lock,
@@ -211,6 +212,7 @@ fn member_list(
     let more = move |members: Memo<Vec<Member>>, total: Memo<u32>, marker: &'static str| {
         let shown = members.with(Vec::len).min(limit());
         let rest = (total.get() as usize).saturating_sub(shown);
+
         (rest > 0).then(|| {
             view! {
                 <li class="member-row more">
@@ -358,6 +360,7 @@ fn member_row(
         .map(|member| member.path.to_string())
         .unwrap_or_default();
     let findings = findings_about(path.clone(), findings);
+
     let level = move || {
         level_of_codes(
             &findings.read(),

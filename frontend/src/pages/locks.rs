@@ -53,6 +53,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
                 || view! { <span class="root-badge" title=text::ROOT_BLOCKER_HINT>"Root"</span> },
             )
         };
+
         view! { {path_text(&path.unwrap_or_default())} {dynamic(badge)} }.into_any()
     }),
     Column::new("c-recipe soft fill", "Recipe", |lock| {
@@ -103,6 +104,7 @@ pub(crate) fn Locks() -> impl IntoView {
         .view
         .select(|list: &LockList| list.rows.iter().any(|lock| lock.waiter_count > 0));
     let waits = use_view(move || contended.get().then_some(View::Waits));
+
     provide_context(RootBlockers(waits.select(move |graph: &WaitGraph| {
         graph
             .sessions
@@ -142,6 +144,7 @@ pub(crate) fn Locks() -> impl IntoView {
         },
         empty_state: || nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
     };
+
     list_page(list, data, sort_options, ().into_any(), lock_page)
 }
 

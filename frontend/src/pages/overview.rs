@@ -43,6 +43,7 @@ pub(crate) fn Overview() -> impl IntoView {
     };
 
     let problems = move || ready.get().then(|| problem_summary(&summary.read()));
+
     view! {
         <section class="page scrolls" aria-label="Overview">
             <header class="page-head">
@@ -60,6 +61,7 @@ pub(crate) fn Overview() -> impl IntoView {
 fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let mut problems = Vec::new();
+
     let mut add_problem = |level: Level, route: Route, label: String| {
         problems.push(view! {
             <a class=format!("problem-chip {}", level_class(level)) href=route.href() data-testid="sign">
@@ -90,6 +92,7 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
 
     let no_problems = summary.deadlocks.is_empty() && summary.finding_counts.is_empty();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
+
     let verdict = if has_evidence {
         no_problems.then_some((Icon::CHECK, "No problems found"))
     } else {
@@ -164,6 +167,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
 fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
     let router = expect_context::<Router>();
     let own_path = path.clone();
+
     let queue = latest(move || {
         summary
             .read()

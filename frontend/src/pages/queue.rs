@@ -43,6 +43,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 
     let limit = RwSignal::new(FIRST_ROWS);
     let queue_path = znode.clone();
+
     let view = use_view(move || View::Queue {
         path: znode.clone(),
         start: 0,
@@ -445,6 +446,7 @@ fn delay_chip(at: Timestamp) -> impl IntoView {
 
 fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+
     dynamic(move || {
         let queue = context.path.get_value();
         if is_dead_letter_queue.get() {

@@ -99,5 +99,6 @@ pub(crate) fn Queues() -> impl IntoView {
         row_class: |_| "",
         empty_state: || nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
     };
+
     list_page(list, data, sort_options, ().into_any(), queue_page)
 }

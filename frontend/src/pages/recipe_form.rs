@@ -358,6 +358,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let target = matched.path.to_string();
     let holders: Vec<String> = matched.holders.iter().map(member_name).collect();
+
     let holders = if holders.is_empty() {
         UNKNOWN.to_owned()
     } else {

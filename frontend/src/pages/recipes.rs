@@ -99,6 +99,7 @@ fn declaration_row(
         .iter()
         .find(|(kind, ..)| *kind == declaration.kind);
     let kind = kind.map_or("", |(_, _, label)| *label);
+
     let origin = if is_saved {
         row_buttons(declaration, form, recipes)
     } else {
@@ -196,6 +197,7 @@ fn undo_remove(declaration: Declaration, toasts: Toasts, recipes: Fetch<RecipesB
 fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
     let row = |recipe: &BuiltInRecipe| {
         let (confidence, hint) = text::confidence(recipe.confidence);
+
         view! {
             <tr>
                 <th scope="row">{recipe.recipe.to_string()}</th>

@@ -40,6 +40,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
 
     let content = move || {
         let lock = lock.clone();
+
         view! {
             <section class="section" data-testid="remedies">
                 <header class="section-head"><h2>"Options, safest first"</h2></header>
@@ -48,6 +49,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
             </section>
         }
     };
+
     when(move || !paths.read().is_empty(), content)
 }
 
@@ -63,6 +65,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
 
     let name = latest(move || member.read().as_ref().map(member_name));
     let holder_path = path.clone();
+
     let remedy = move |kind: RemedyKind| {
         let holder_path = holder_path.clone();
         let remedy = view.select(move |detail: &LockDetail| {
@@ -77,6 +80,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
                 .find(|remedy| remedy.kind == kind)
                 .cloned()
         });
+
         remedy_row(lock, kind, remedy, member)
     };
 
@@ -181,6 +185,7 @@ pub(crate) fn findings_with_cures(
 ) -> impl IntoView + use<> {
     let cures = view.select(|detail: &LockDetail| detail.cures.clone());
     let lock = lock.clone();
+
     dynamic(move || {
         let mut remaining = cures.get();
         let cure_row = |remedy: Remedy| cure_row(view, &lock, remedy);
@@ -230,6 +235,7 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     });
 
     let remedy = Memo::new(move |_| Some(remedy.clone()));
+
     view! {
         <div class="remedy cure" class:refused=!offered data-testid="cure" data-offered=offered.to_string()>
             <div class="remedy-text">

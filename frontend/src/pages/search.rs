@@ -171,6 +171,7 @@ fn handle_arrow(event: web_sys::KeyboardEvent) {
 
 fn terms() -> AnyView {
     let term = |(term, meaning): (&'static str, &'static str)| view! { <dt><code>{term}</code></dt><dd>{meaning}</dd> };
+
     view! {
         <div class="body search-terms">
             <dl>{TERMS.map(term)}</dl>

@@ -286,6 +286,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             .clock
             .moment
             .with(Option::is_some);
+
         let text = if is_past {
             text::CLIENTS_RECORDED
         } else {
@@ -296,6 +297,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
 
     let source_view = |source: &SessionSource| {
         let has_no_data = source.by == SourceKind::Nothing;
+
         view! {
             <span class="source">
                 <span class="mono">{source.server.clone()}</span> " "
@@ -322,6 +324,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
     };
 
     let problems: Vec<_> = problems.into_iter().map(problem).collect();
+
     view! {
         <div class="sources" data-testid="sources">
             <p class="dots">{sources.iter().map(source_view).collect_view()}</p>

@@ -48,6 +48,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
                 || view! { <span class="chip warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> },
             )
         };
+
         view! { <span class="cut">{text_of(session, name)}</span> {dynamic(chip)} }.into_any()
     }),
     Column::new("c-session mono", "Session", |session| {
@@ -144,6 +145,7 @@ pub(crate) fn Sessions() -> impl IntoView {
             )
         },
     };
+
     let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));
     list_page(list, data, ().into_any(), notes.into_any(), session_page)
 }
@@ -168,5 +170,6 @@ fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> 
             .into_any(),
         })
     };
+
     dynamic(view).into_any()
 }

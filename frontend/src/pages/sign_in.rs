@@ -133,6 +133,7 @@ fn password_form() -> impl IntoView {
             user: read(user).trim().to_owned(),
             password: read(password),
         };
+
         if body.user.is_empty() || body.password.is_empty() {
             submission
                 .error

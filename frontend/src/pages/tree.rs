@@ -76,6 +76,7 @@ pub(crate) fn Tree() -> impl IntoView {
     let rows = Memo::new(move |_| directories.rows());
     let dialogs = TreeDialogs::new(None);
     let tab_stop = Memo::new(move |_| tab_stop(&rows.read(), &selected.read(), handle));
+
     let tree = TreeState {
         directories,
         rows,
@@ -87,6 +88,7 @@ pub(crate) fn Tree() -> impl IntoView {
 
     let order = sort_order();
     let filtered = filtered_directory(tree);
+
     let listing = Memo::new(move |_| Listing {
         sort: order.get(),
         filtered: filtered.get(),
@@ -208,10 +210,12 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
                 .filter(|before| before.0 == selected)
                 .and_then(|before| before.1.clone()),
         };
+
         (selected, directory)
     });
 
     let directory = Memo::new(move |_| known.get().1);
+
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
         let directory = directory.get();
@@ -221,6 +225,7 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
         }
         directory.or(before)
     });
+
     directory
 }
 
@@ -228,6 +233,7 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
 fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyView> {
     let directory = listing.filtered.as_deref()?;
     let total = directories.with(directory, |list| list.total)?;
+
     let note = if !listing.query.is_empty() {
         format!(
             "{} in {directory}",
@@ -238,6 +244,7 @@ fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyVi
     } else {
         return None;
     };
+
     Some(view! { <p class="tree-note soft" role="status">{note}</p> }.into_any())
 }
 
@@ -250,6 +257,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         focus,
         ..
     } = tree;
+
     Effect::new(move || {
         let path = selected.get();
         if let Some(path) = &path {
@@ -319,6 +327,7 @@ fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> S
 fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
     let count = Memo::new(move |_| tree.rows.with(TreeRows::len));
     let slice = move |range| tree.rows.read().rows(range).iter().map(Row::key).collect();
+
     let kind = ListKind {
         role: "tree",
         class: "t-tree",

@@ -66,6 +66,7 @@ pub(crate) fn Waits() -> impl IntoView {
             <div class="body waits-body">{dynamic(body)}</div>
         </section>
     };
+
     split_page(overview.into_any(), selected, session_page)
 }
 
@@ -128,6 +129,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
                 .find(|node| node.session == session)
                 .map(graph::node_name)
         });
+
         move || session_cell(session, identity.get().as_deref())
     };
 

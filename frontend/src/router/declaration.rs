@@ -13,6 +13,7 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
         LockKind::Election => "election",
         _ => return None,
     };
+
     if lock.confidence != Confidence::Likely || lock.protection.is_some() {
         return None;
     }

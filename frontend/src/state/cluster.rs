@@ -40,6 +40,7 @@ impl ClusterState {
                 .read()
                 .as_ref()
                 .is_some_and(|server| server.read_only);
+
             match status.get() {
                 ConnectionStatus::Live(_) if read_only => {
                     Some("Read-only mode: actions are disabled.".to_owned())
@@ -123,6 +124,7 @@ fn connection_status(
             in_gap: history.gap_at(moment).is_some(),
         };
     }
+
     let Some(info) = info else {
         return ConnectionStatus::Connecting;
     };
@@ -133,6 +135,7 @@ fn connection_status(
 
     // The data also ages while the console is silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
+
     match info.status {
         ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
         ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),

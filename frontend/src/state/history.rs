@@ -213,6 +213,7 @@ impl History {
         let is_rewound = route.rewound_to().is_some();
         let at = at.min(untrack(|| self.clock.present()));
         let next = route.with(MOMENT, &at.to_string());
+
         if is_rewound {
             self.router.replace(next)
         } else {

@@ -101,6 +101,7 @@ impl Permissions {
                 self.cache.write_value().remove(&dropped);
             }
         });
+
         self.send_next();
     }
 

@@ -112,6 +112,7 @@ impl ZnodeSearch {
         });
 
         let page = use_fetch(move || search.request.get(), PageRequest::load);
+
         Effect::new(move || {
             page.with(|load| match load {
                 Load::Pending => {}
@@ -177,6 +178,7 @@ impl ZnodeSearch {
         if next_request.is_none() {
             self.can_continue.set(page.next.is_some());
         }
+
         self.request.set(next_request);
     }
 }

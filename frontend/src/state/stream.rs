@@ -274,6 +274,7 @@ impl Stream {
             move || self.open_socket(),
             Duration::from_millis(millis.into()),
         );
+
         if let Some(previous) = self
             .inner
             .with_value(|inner| inner.retry.replace(timer.ok()))
@@ -291,6 +292,7 @@ impl Stream {
 
         let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
         let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
+
         let _ = window_event_listener(leptos::ev::visibilitychange, move |_| {
             if !document().hidden() && ready_state().is_none_or(|state| state > WebSocket::OPEN) {
                 self.retry_after(0);
@@ -305,6 +307,7 @@ impl Stream {
                 self.handle_loss();
             }
         };
+
         set_interval(detect_silence, Duration::from_secs(1));
     }
 
@@ -313,6 +316,7 @@ impl Stream {
         let received = self
             .inner
             .with_value(|inner| inner.replica.borrow_mut().receive(frame));
+
         match received {
             FrameOutcome::Changed(id) => self.mark_changed(id),
             FrameOutcome::Resubscribe(frame) => {
@@ -497,6 +501,7 @@ pub(crate) fn use_cluster_view(
 ) -> ViewHandle {
     let stream = expect_context::<Stream>();
     let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
+
     let handle = ViewHandle {
         stream,
         shown_id: RwSignal::new(None),
@@ -545,6 +550,7 @@ pub(crate) fn use_cluster_view(
     on_cleanup(move || {
         let shown = handle.shown_id.try_get_untracked().flatten();
         let requested = handle.requested_id.try_get_untracked().flatten();
+
         for id in shown
             .into_iter()
             .chain(requested.filter(|requested| Some(*requested) != shown))
@@ -552,6 +558,7 @@ pub(crate) fn use_cluster_view(
             stream.unsubscribe(id);
         }
     });
+
     handle
 }
 

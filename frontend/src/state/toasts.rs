@@ -72,6 +72,7 @@ impl Toasts {
         let seconds = if action.is_some() { 20 } else { 6 };
         let id = self.next.get_value();
         self.next.set_value(id.wrapping_add(1));
+
         self.shown.update(|shown| {
             shown.push(Toast {
                 id,

@@ -107,6 +107,7 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
     };
 
     let longest = format_duration(moment.longest_wait_ms);
+
     match moment.waiters {
         0 => held,
         1 => format!("{held} 1 client has been waiting for {longest}."),

@@ -63,6 +63,7 @@ fn overlap(one: Span, other: Span) -> u64 {
 /// One lane for each client, in the order in which they queued for their longest wait.
 pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
     let mut clients: BTreeMap<String, Vec<&RecordedContender>> = BTreeMap::new();
+
     for contender in &timeline.contenders {
         clients
             .entry(contender_name(contender))
@@ -97,6 +98,7 @@ fn lane(
         client,
         ..Lane::default()
     };
+
     for contender in contenders {
         let (joined, end) = wait(contender, now);
         let threshold = timeline
@@ -197,6 +199,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
         contender.joined <= at && contender.ended.is_none_or(|ended| at < ended)
     });
     let mut moment = LockMoment::default();
+
     for contender in present {
         match contender.acquired.filter(|acquired| *acquired <= at) {
             Some(acquired) => {

@@ -57,6 +57,7 @@ impl TimeRange {
         if latest.from <= at {
             return latest;
         }
+
         let before = before.filter(|before| before.span_ms() == span_ms && before.contains(at));
         before
             .copied()

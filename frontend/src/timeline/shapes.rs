@@ -35,6 +35,7 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
 
     // Neighbours that are too narrow to tell apart.
     let mut block: Option<(f64, f64)> = None;
+
     for (start, end) in spans
         .iter()
         .filter(|(start, end)| *start < range.to && *end >= range.from)
@@ -42,6 +43,7 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
         let left = range.position(*start);
         let right = range.position(*end).max(left + SPACE);
         let is_narrow = right - left < MIN_WIDTH;
+
         block = match block {
             Some((first, last)) if is_narrow && left - last < MIN_WIDTH => {
                 Some((first, last.max(right)))
@@ -68,6 +70,7 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
 pub fn columns(heights: impl ExactSizeIterator<Item = f64>) -> String {
     let mut path = String::new();
     let width = CHART_WIDTH / heights.len().max(1) as f64;
+
     for (index, height) in heights.enumerate().filter(|(_, height)| *height > 0.0) {
         let left = index as f64 * width;
         add_rectangle(

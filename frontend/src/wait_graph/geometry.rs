@@ -22,6 +22,7 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
         row: layout.rows.saturating_sub(1),
     };
     let (x, y) = node_position(last);
+
     let extra_height = if layout.back_edges.is_empty() {
         0.0
     } else {
@@ -38,6 +39,7 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
 pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
     let (bx, by) = node_position(blocker);
     let (wx, wy) = node_position(waiter);
+
     if is_back_edge {
         // Run below both nodes, so that the cycle is visible.
         let from = wx + NODE_WIDTH / 2.0;

@@ -49,6 +49,7 @@ pub fn build_diagram(
     diagram.deadlocked.sort();
 
     let mut shown = BTreeSet::new();
+
     for node in &graph.sessions {
         let key = shown_node(node.session);
         if let Node::Group(..) = key {
@@ -65,6 +66,7 @@ pub fn build_diagram(
     }
 
     let mut edges: BTreeMap<(Node, Node, String), Edge> = BTreeMap::new();
+
     for edge in &graph.edges {
         let from = shown_node(edge.blocker);
         let to = shown_node(edge.waiter);
@@ -86,8 +88,8 @@ pub fn build_diagram(
             .and_modify(|existing| existing.held |= edge.held)
             .or_insert(new_edge);
     }
-    diagram.edges = edges.into_values().collect();
 
+    diagram.edges = edges.into_values().collect();
     diagram
 }
 
@@ -105,6 +107,7 @@ impl<'a> Grouping<'a> {
         let [before] = self.waits.get(&session)?.as_slice() else {
             return None;
         };
+
         match self.blocks.get(&session).map_or(&[][..], Vec::as_slice) {
             [] => Some((before, None)),
             [after] if after.lock == before.lock => Some((before, Some(after))),
@@ -127,6 +130,7 @@ impl<'a> Grouping<'a> {
             let mut members = Vec::new();
             let mut session = head.waiter;
             let mut seen = BTreeSet::new();
+
             while let Some((_, after)) = self.chain_link(session).filter(|_| seen.insert(session)) {
                 members.push(session);
                 let Some(after) = after else { break };
@@ -140,6 +144,7 @@ impl<'a> Grouping<'a> {
     /// Groups sessions that wait for the same blockers and block nobody.
     fn group_leaves(&mut self, graph: &WaitGraph) {
         let mut groups: BTreeMap<(Vec<SessionId>, &str), Vec<SessionId>> = BTreeMap::new();
+
         for node in &graph.sessions {
             let waits = self.waits.get(&node.session).map_or(&[][..], Vec::as_slice);
             let Some(first) = waits.first() else { continue };

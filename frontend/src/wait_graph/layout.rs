@@ -13,6 +13,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let mut grid = Grid::default();
     // Place known nodes first, so that new ones don't move them. Start again if most cells are empty.
     let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
+
     if let Some(previous) = previous.filter(is_dense) {
         for node in &preorder {
             if let Some(cell) = previous.cells.get(*node) {
@@ -28,6 +29,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     }
 
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
+
     for node in &preorder {
         for edge in outgoing
             .get(*node)
@@ -85,6 +87,7 @@ fn depth_first<'a>(
         .deadlocked
         .iter()
         .filter(|node| diagram.nodes.contains(node));
+
     for start in first.chain(diagram.roots()).chain(by_session) {
         if !seen.insert(start) {
             continue;
@@ -111,8 +114,8 @@ fn depth_first<'a>(
             }
         }
     }
-    topological.reverse();
 
+    topological.reverse();
     (preorder, topological, back_edges)
 }
 
@@ -123,8 +126,10 @@ fn columns<'a>(
     back_edges: &BTreeSet<&Edge>,
 ) -> HashMap<&'a Node, usize> {
     let mut columns: HashMap<&Node, usize> = HashMap::new();
+
     for node in topological {
         let own_column = *columns.entry(node).or_default();
+
         for edge in outgoing
             .get(node)
             .into_iter()
@@ -184,6 +189,7 @@ pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
     let outgoing = diagram.outgoing_edges();
     let mut found = BTreeSet::from([node.clone()]);
     let mut pending = vec![node];
+
     while let Some(blocker) = pending.pop() {
         for edge in outgoing.get(blocker).into_iter().flatten() {
             if found.insert(edge.to.clone()) {
@@ -200,6 +206,7 @@ pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Optio
     let distance = |cell: &Cell| {
         let column = cell.column.abs_diff(current.column);
         let row = cell.row.abs_diff(current.row);
+
         match direction {
             Direction::Left if cell.column < current.column => Some((column, row)),
             Direction::Right if cell.column > current.column => Some((column, row)),

@@ -17,6 +17,7 @@ pub(super) fn indent(text: &str, max: usize) -> String {
     let mut depth = 0_usize;
     let mut in_string = false;
     let mut escaped = false;
+
     for character in text.chars() {
         if indented.len() > max {
             break;

@@ -52,6 +52,7 @@ fn remove_layer(data: &[u8], truncated: bool) -> Option<(&'static str, Vec<u8>, 
     {
         return Some(("zlib", bytes, is_cut));
     }
+
     let string = java_string(data).map(|string| ("Java String", string.to_vec(), false));
     string.or_else(|| hbase_message(data).map(|message| ("HBase", message.to_vec(), false)))
 }
@@ -92,6 +93,7 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
     let mut output = vec![0; 64 * 1024];
     let mut read = 0;
     let mut written = 0;
+
     let is_complete = loop {
         let (status, consumed, produced) = decompress(
             &mut decompressor,
@@ -113,8 +115,8 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
             _ => return None,
         }
     };
-    output.truncate(written);
 
+    output.truncate(written);
     Some((output, !is_complete, data.len().saturating_sub(read)))
 }
 

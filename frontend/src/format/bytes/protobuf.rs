@@ -38,10 +38,12 @@ pub(super) fn fields(data: &[u8], max: usize) -> String {
 
 fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) -> fmt::Result {
     let indent = "  ".repeat(depth);
+
     while text.len() <= max
         && let Some((number, value)) = read_field(&mut data)
     {
         write!(text, "{indent}{number}: ")?;
+
         match value {
             Value::Number(number) => write!(text, "{number}")?,
             Value::Bits(bytes) => write!(text, "0x{}", hex(bytes.iter().rev()))?,
@@ -81,6 +83,7 @@ fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
         5 => Value::Bits(data.split_off(..4)?),
         _ => return None,
     };
+
     Some((tag >> 3, value)).filter(|(number, _)| (1..=MAX_FIELD_NUMBER).contains(number))
 }
 

@@ -237,6 +237,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             state.show_latest();
         }
     };
+
     scoped_interval(refresh, REFRESH_INTERVAL);
 
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
@@ -533,8 +534,8 @@ fn handle_key(state: TimelineState, event: &web_sys::KeyboardEvent) {
         "Enter" => state.open_selected(),
         _ => return,
     }
-    event.prevent_default();
 
+    event.prevent_default();
     event.stop_propagation();
 }
 
@@ -659,6 +660,7 @@ fn contender_table(state: TimelineState) -> AnyView {
                 .map(key)
                 .collect::<Vec<Key>>()
         });
+
         keys.unwrap_or_default()
     });
 

@@ -197,6 +197,7 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
         }
         .into_any()
     };
+
     dynamic(content).into_any()
 }
 

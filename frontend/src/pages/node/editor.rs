@@ -111,6 +111,7 @@ impl Editor {
                 number: node.stat.version - 1,
             })
         };
+
         let author = use_fetch(replaced_version, Version::replaced_by);
 
         let reviewed = RwSignal::new(None);
@@ -128,8 +129,8 @@ impl Editor {
             result,
             reviewed,
         };
-        Effect::new(move || editor.follow());
 
+        Effect::new(move || editor.follow());
         editor
     }
 
@@ -213,6 +214,7 @@ impl Version {
                     Some(AuditOutcome::Refused | AuditOutcome::Denied)
                 )
         });
+
         Ok(entry.map(|entry| entry.who))
     }
 }
@@ -344,6 +346,7 @@ fn format_label(editor: Editor) -> AnyView {
         .as_ref()
         .map(|node| Draft::new(&node.data.0))
         .unwrap_or_default();
+
     match editor.draft.read().format(&original) {
         Ok(name) => view! { <span class="chip" data-testid="editor-format">{name}</span> }.into_any(),
         Err(error) => view! {

@@ -56,11 +56,13 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let has_tokens = user
         .session()
         .is_some_and(|session| session.mode != AuthMode::None);
+
     let token = if has_tokens {
         "-H \"Authorization: Bearer $TOKEN\" "
     } else {
         ""
     };
+
     let command = format!(
         "curl -fsSOJ {token}{}",
         shell_quote(&format!("{origin}{url}"))
@@ -79,5 +81,6 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
             <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>
         </div>
     };
+
     modal("ask", "Export", "export-dialog", close, content)
 }

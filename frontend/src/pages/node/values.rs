@@ -169,6 +169,7 @@ fn change(
 fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
     let incomplete = [before, after].into_iter().filter(|value| !value.complete);
     let known = incomplete.map(|value| value.data.0.len()).min();
+
     [before, after].map(|value| {
         let data = &value.data.0;
         let Some(known) = known else {

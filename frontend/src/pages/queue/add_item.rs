@@ -55,6 +55,7 @@ fn put_form(context: QueueContext) -> AnyView {
         } else {
             Bytes(data.get().into_bytes())
         };
+
         if bytes.0.len() > Put::MAX_DATA {
             return Err("The data must not exceed 32 KiB.");
         }
@@ -98,6 +99,7 @@ fn put_form(context: QueueContext) -> AnyView {
 
     let formats = vec![(false, "Text"), (true, "Base64")];
     let path = context.path.with_value(ToString::to_string);
+
     let content = view! {
         <p class="soft">{text::PUT_BODY}</p>
         {segmented_control("Format", formats, move || base64.get(), move |is_base64| base64.set(is_base64))}
@@ -115,5 +117,6 @@ fn put_form(context: QueueContext) -> AnyView {
         {has_priority.then(|| field("Priority (lower runs first)", "number", "put-priority", priority))}
         {has_time.then(|| field("Not before (local time)", "datetime-local", "put-time", time))}
     };
+
     input_dialog("Add a test item", "put", path, put, review, close, content)
 }

@@ -77,6 +77,7 @@ impl QueueContext {
                 .cloned()
                 .collect()
         };
+
         self.view.read(visible).unwrap_or_default()
     }
 

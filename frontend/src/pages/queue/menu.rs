@@ -68,6 +68,7 @@ fn menu_dialog(context: QueueContext, name: String) -> AnyView {
             Permission::Replay,
             "Put back into its queue…",
         );
+
         view! {
             {item_choice(context, item, replay, |_| None, |target| Some(Action::Replay(target)))}
             {item_choice(context, item, delete, |_| None, |target| Some(Action::Delete(target)))}
@@ -147,9 +148,11 @@ fn item_choice(
         let Some(action) = action(seen.target()) else {
             return;
         };
+
         context.menu_item.set(None);
         reviews.start_next(context.path.get_value(), action, Some(seen));
     };
+
     menu_choice(testid, label, disabled_reason, press)
 }
 
@@ -204,6 +207,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
 fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let typed = RwSignal::new(String::new());
     let time = move || parse_local_time(&typed.read());
+
     let item_reason = move |item: &Item, missing: bool| {
         if !context.supports_delays() {
             Some("This queue does not support delays.")

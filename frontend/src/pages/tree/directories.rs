@@ -54,7 +54,9 @@ impl OpenDirectories {
             listing: RwSignal::default(),
             windows: RwSignal::default(),
         };
+
         Effect::new(move || directories.swap_loaded_windows());
+
         on_cleanup(move || {
             let windows = directories.windows.try_get_untracked().unwrap_or_default();
             windows
@@ -78,6 +80,7 @@ impl OpenDirectories {
             around: around.map(str::to_owned),
             ..ChildRange::first(parent, WINDOW_SIZE)
         });
+
         let next = self
             .cluster
             .with_value(|cluster| self.stream.subscribe(cluster, View::Children(range), None));
@@ -141,6 +144,7 @@ impl OpenDirectories {
         let before = self.listing.get_untracked();
         self.listing.set(listing.clone());
         let open: Vec<String> = self.windows.read_untracked().keys().cloned().collect();
+
         for path in &open {
             if before.sort != listing.sort || before.query_of(path) != listing.query_of(path) {
                 self.load(path, 0, None);
@@ -219,6 +223,7 @@ impl OpenDirectories {
             });
             (path, loaded.unwrap_or_default())
         };
+
         TreeRows::new(paths.into_iter().map(directory).collect::<BTreeMap<_, _>>())
     }
 

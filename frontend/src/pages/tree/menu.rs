@@ -115,5 +115,6 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
             </div>
         </div>
     };
+
     modal("ask", "Actions", "znode-menu", close, content)
 }

@@ -46,6 +46,7 @@ const COLUMNS: &[Column<Row<Child>>] = &[
                 .filter(|child| child.has_stat())
                 .map(|child| child.modified)
         };
+
         view! { {elapsed(changed)} {dynamic(move || changed().map(|_| " ago"))} }.into_any()
     }),
 ];
@@ -68,6 +69,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let view = use_view(move || {
         let query = router.query("q").trim().to_owned();
         let first = ChildRange::first(parent.clone(), limit.get());
+
         let range = ChildRange {
             query,
             sort: sort.get(),

@@ -34,6 +34,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
 
         let original = original.as_ref()?.stat;
         let current = current.as_ref()?.stat;
+
         let title = if original.czxid == current.czxid {
             text::saved_meanwhile(
                 editor.author.value(Option::clone).flatten().as_deref(),
@@ -88,6 +89,7 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
         };
 
         let rows = regions.iter().enumerate().map(row).collect_view();
+
         Some(view! {
             <div class="merge" role="group" aria-label="Versions" tabindex="0" data-testid="merge">
                 {merge_head(editor)} {rows}
@@ -149,6 +151,7 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize
     };
 
     let is_same = versions.iter().all(|lines| *lines == versions[0]);
+
     view! {
         <div class=format!("merge-row mono {class}") class:same=is_same>
             {[0, 1, 2].map(cell).into_iter().collect_view()}
