@@ -51,7 +51,8 @@ pub(crate) fn OutageBanner() -> impl IntoView {
 
         Some(view! {
             " · " <span class="mono">{address}</span>
-            " · since " <time class="num" title=local_and_utc(since)>{local_seconds(since)}</time> " (" {age(since)} ")"
+            " · since " <time class="num" title=local_and_utc(since)>{local_seconds(since)}</time>
+            " (" {age(since)} ")"
             <span class="banner-cause">{prose(&cause)} " " {last_known}</span>
         })
     };

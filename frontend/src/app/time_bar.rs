@@ -96,6 +96,9 @@ fn time_bar() -> AnyView {
     let at = move || shown.get().unwrap_or_default();
     let day = move || text::day_and_age(at(), clock.present(), utc_offset_minutes(at()));
 
+    let previous = move || history.step(false);
+    let next = move || history.step(true);
+
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
             <div class="shown-moment">
@@ -105,8 +108,8 @@ fn time_bar() -> AnyView {
                 <span class="soft num">{dynamic(day)}</span>
             </div>
             <div class="time-steps">
-                {icon_button("Previous change (press [)", Icon::PREVIOUS, Some("previous-change"), move || history.step(false))}
-                {icon_button("Next change (press ])", Icon::NEXT, Some("next-change"), move || history.step(true))}
+                {icon_button("Previous change (press [)", Icon::PREVIOUS, Some("previous-change"), previous)}
+                {icon_button("Next change (press ])", Icon::NEXT, Some("next-change"), next)}
             </div>
             {scrubber(history, dragged, shown)}
             <div class="time-tools">{option_control("Time axis", SPAN, &CHART_SPANS)} {live_button()}</div>

@@ -245,10 +245,19 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
     let is_current_cluster = move || router.query("scope") == "here";
     let scope = has_several_clusters.then(|| {
         let name = move || router.cluster();
+        let choose = move |event: web_sys::Event| {
+            let scope = if event_target_checked(&event) {
+                "here"
+            } else {
+                ""
+            };
+            router.set_query("scope", scope);
+        };
+
         view! {
-            <label class="scope"><input type="checkbox" prop:checked=is_current_cluster
-                on:change=move |event| router.set_query("scope", if event_target_checked(&event) { "here" } else { "" })/>
-                {name}</label>
+            <label class="scope">
+                <input type="checkbox" prop:checked=is_current_cluster on:change=choose/> {name}
+            </label>
         }
     });
 
@@ -257,8 +266,13 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
             let value = router.query(key);
             (!value.is_empty()).then(|| {
                 view! {
-                    <button type="button" class="button small" title=format!("Remove the filter “{key}”") data-testid=format!("audit-chip-{key}")
-                        on:click=move |_| router.set_query(key, "")>
+                    <button
+                        type="button"
+                        class="button small"
+                        title=format!("Remove the filter “{key}”")
+                        data-testid=format!("audit-chip-{key}")
+                        on:click=move |_| router.set_query(key, "")
+                    >
                         {format!("{key}: {}", escape_invisible(&value))} {icon(Icon::CLOSE)}
                     </button>
                 }

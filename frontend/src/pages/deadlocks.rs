@@ -24,8 +24,7 @@ pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> i
 
 fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
-    let unconfirmed = (!deadlock.confirmed)
-        .then(|| view! {
+    let unconfirmed = (!deadlock.confirmed).then(|| view! {
             <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span>
         });
     let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());

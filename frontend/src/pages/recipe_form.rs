@@ -258,6 +258,15 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         _ => text::MEMBERS_HELP,
     });
 
+    let identity = move || {
+        select_field(
+            "Client name comes from",
+            &text::IDENTITIES,
+            form.identity,
+            "recipe-identity",
+        )
+    };
+
     let pointer = move || {
         matches!(*form.identity.read(), IdentityDecoder::Json(_)).then(|| {
             input(
@@ -274,10 +283,10 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         <form class="trial-form" on:submit=|event| event.prevent_default()>
             {input("Name", "billing-locks", None, form.name, "recipe-name")}
             {select_field("Type", &text::DECLARED_KINDS, form.kind, "recipe-kind")}
-            {input("Directories", "/app/locks/*", Some("* matches within a segment, ** any number of segments.".into()), form.path, "recipe-path")}
+            {input("Directories", "/app/locks/*", Some(text::DIRECTORIES_HELP.into()), form.path, "recipe-path")}
             {input("Member names", "lock-(?<sequence>\\d{10})", Some(help), form.members, "recipe-members")}
             {dynamic(kind_field)}
-            {dynamic(move || is_lock.get().then(|| select_field("Client name comes from", &text::IDENTITIES, form.identity, "recipe-identity")))}
+            {dynamic(move || is_lock.get().then(identity))}
             {dynamic(pointer)}
             {dynamic(move || is_lock.get().then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
             {checkbox("Names are never reused", Some(text::UNIQUE_HELP), form.unique)}

@@ -38,14 +38,22 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
         detail.holders.len().saturating_sub(detail.remedies.len())
     });
 
+    let rest = move || {
+        let count = without_remedies.get();
+        (count > 0).then(|| footnote(text::holders_without_remedies(count)))
+    };
+
     let content = move || {
         let lock = lock.clone();
+        let row = move |path, index: ReadSignal<usize>| {
+            holder_remedies(view, &lock, path, index.get_untracked() == 0)
+        };
 
         view! {
             <section class="section" data-testid="remedies">
                 <header class="section-head"><h2>"Options, safest first"</h2></header>
-                {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
-                {dynamic(move || (without_remedies.get() > 0).then(|| footnote(text::holders_without_remedies(without_remedies.get()))))}
+                {keyed_rows(move || paths.get(), row)}
+                {dynamic(rest)}
             </section>
         }
     };

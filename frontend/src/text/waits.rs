@@ -37,6 +37,7 @@ pub const NO_SUCH_FINDINGS_BODY: &str =
 pub const DECLARE_THIS_HINT: &str =
     "Opens the Recipes page with this layout filled in. A declared lock can be released here.";
 pub const DECLARE_BODY: &str = "For layouts that are not listed below. Matches are shown while you type. Nothing changes until you save.";
+pub const DIRECTORIES_HELP: &str = "* matches within a segment, ** any number of segments.";
 pub const MEMBERS_HELP: &str = "Regular expression for the whole name. The group “sequence” defines the order; without it, the creation time does.";
 pub const MEMBERS_PRIORITY_HELP: &str =
     "Regular expression for the whole name, with the groups “priority” and “sequence”.";

@@ -246,7 +246,9 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
     });
 
     view! {
-        {item_choice(context, item, now_entry, move |item| item_reason(item, false), move |target| due(target, Due::Now))}
+        {item_choice(context, item, now_entry, move |item| item_reason(item, false), move |target| {
+            due(target, Due::Now)
+        })}
         {with_time}
     }
 }

@@ -67,6 +67,10 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let has_children = |node: &Node| (node.stat.num_children > 0).then_some("It has children.");
     let is_empty = |node: &Node| (node.stat.num_children == 0).then_some("It has no children.");
 
+    let cannot_create = disabled_reason(Permission::Create, ephemeral);
+    let cannot_delete = disabled_reason(Permission::Delete, has_children);
+    let cannot_delete_tree = disabled_reason(Permission::Delete, is_empty);
+
     let create = move || {
         let parent = path.get_value();
         close();
@@ -102,16 +106,11 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         <div class="card">
             {dialog_head(title, close)}
             <div class="item-choices">
-                {menu_choice("znode-create", "New child znode…", disabled_reason(Permission::Create, ephemeral), create)}
+                {menu_choice("znode-create", "New child znode…", cannot_create, create)}
                 {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy)}
                 {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
-                {menu_choice("znode-delete", "Delete…", disabled_reason(Permission::Delete, has_children), review(Action::Delete))}
-                {menu_choice(
-                    "znode-delete-tree",
-                    "Delete subtree…",
-                    disabled_reason(Permission::Delete, is_empty),
-                    review(Action::DeleteTree),
-                )}
+                {menu_choice("znode-delete", "Delete…", cannot_delete, review(Action::Delete))}
+                {menu_choice("znode-delete-tree", "Delete subtree…", cannot_delete_tree, review(Action::DeleteTree))}
             </div>
         </div>
     };
