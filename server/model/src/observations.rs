@@ -331,7 +331,7 @@ impl QueueFlow {
 
     fn observe_head(&mut self, items: Option<QueueItems<'_>>, at: Timestamp) {
         let first = items.and_then(|items| items.first());
-        let (Some(first), Some(last)) = (first, self.samples.back().copied()) else {
+        let Some((first, last)) = first.zip(self.samples.back().copied()) else {
             self.stalled_since = None;
             self.head = None;
             return;

@@ -437,7 +437,8 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
             .filter_map(|(part, _)| directory.child(part).ok()),
     );
 
-    let (Some(parent), name) = (directory.parent(), directory.name()) else {
+    let name = directory.name();
+    let Some(parent) = directory.parent() else {
         return;
     };
 
