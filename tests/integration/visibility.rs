@@ -127,7 +127,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "administrators see it: {leaks_to_admin}"
     );
 
-    // The session is visible, but not its hidden znodes.
+    // A session that has only hidden znodes is hidden, too.
     let session = kazoo
         .report()
         .await
@@ -139,7 +139,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let response = vic.get(&url).await;
     assert_eq!(
         (response.status, find_leak(&response.text)),
-        (200, None),
+        (404, None),
         "{}",
         response.text
     );
