@@ -6,18 +6,20 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalDecision, ApprovalRequired, AuditAction, AuditPage, CSRF_HEADER,
-    ExecuteRequest, FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem,
-    RecipesBody, SignInSession, StepUpRequest, UserBody, ZnodeValue,
+    AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
+    PermissionsBody, Problem, RecipesBody, Requirements, SignInSession, StepUpRequest, UserBody,
+    ZnodeValue,
 };
-use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest,
     RecordedPeriod,
 };
+use zooscope_protocol::operation::{
+    ApprovalDecision, Operation, OperationPlan, OperationPlanBody, PlanRequest,
+};
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{Action, Declaration, Node, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
 use crate::format::json_name;
 use crate::router::{encode, redirect_to_sign_in, site_url};
@@ -223,70 +225,80 @@ pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Resul
     .map(drop)
 }
 
-pub(crate) async fn plan(cluster: &str, action: &Action) -> Result<PlanBody> {
-    post(&format!("{}/plans", cluster_url(cluster)), action).await
+pub(crate) async fn plan(cluster: &str, request: &PlanRequest) -> Result<OperationPlanBody> {
+    post(&format!("{}/plans", cluster_url(cluster)), request).await
 }
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum ExecuteResponse {
-    /// The action was executed or refused.
-    Executed(ExecutionResult),
-    /// The action needs the approval of a second person first.
-    AwaitsApproval(Box<ApprovalBody>),
+pub(crate) enum Execution {
+    Finished(ExecutionResult),
+    /// The ID of the job.
+    Started(String),
+    AwaitsApproval,
+}
+
+/// The stream has the rest of a job.
+#[derive(serde::Deserialize)]
+struct StartedJob {
+    id: String,
 }
 
 pub(crate) async fn execute(
     cluster: &str,
-    digest: &str,
+    plan: &OperationPlan,
     body: &ExecuteRequest,
-) -> Result<ExecuteResponse> {
-    let url = format!(
-        "{}/plans/{}/execute",
-        cluster_url(cluster),
-        encode(digest, false)
-    );
-    match send("POST", &url, Some(&to_json(body)?)).await? {
-        (202, text) => from_json::<ApprovalRequired>(&text)
-            .map(|body| ExecuteResponse::AwaitsApproval(Box::new(body.approval))),
-        (_, text) => from_json(&text).map(ExecuteResponse::Executed),
+) -> Result<Execution> {
+    let url = format!("{}/execute", plan_url(cluster, plan.digest()));
+
+    let (status, text) = send("POST", &url, Some(&to_json(body)?)).await?;
+
+    match plan {
+        _ if status == 202 => Ok(Execution::AwaitsApproval),
+        OperationPlan::Action(_) => from_json(&text).map(Execution::Finished),
+        OperationPlan::Job(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
     }
 }
 
-pub(crate) async fn plan_bulk(cluster: &str, request: &BulkRequest) -> Result<BulkPlanBody> {
-    post(&format!("{}/bulk", cluster_url(cluster)), request).await
+/// The parts of an operation that the stream does not have.
+#[derive(serde::Deserialize)]
+pub(crate) struct StoredPlan {
+    pub(crate) plan: OperationPlan,
+    pub(crate) requirements: Requirements,
+    /// Whether the action would have another plan by now.
+    pub(crate) changed: bool,
 }
 
-pub(crate) async fn start_bulk(
-    cluster: &str,
-    digest: &str,
-    body: &ExecuteRequest,
-) -> Result<BulkProgress> {
-    post(&format!("{}/execute", bulk_url(cluster, digest)), body).await
+/// For the owner of the operation, and for approvers.
+pub(crate) async fn stored_plan(cluster: &str, id: &str) -> Result<StoredPlan> {
+    get(&plan_url(cluster, id)).await
 }
 
-pub(crate) async fn bulk_progress(cluster: &str, digest: &str, after: u32) -> Result<BulkProgress> {
-    get(&format!(
-        "{}?after={after}&limit=1000",
-        bulk_url(cluster, digest)
-    ))
-    .await
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Approve,
+    Reject,
 }
 
-/// Jobs since the console started, without their results.
-pub(crate) async fn bulk_jobs(cluster: &str) -> Result<Vec<BulkProgress>> {
-    get(&format!("{}/bulk", cluster_url(cluster))).await
+pub(crate) async fn decide(
+    request: &Operation,
+    verdict: Verdict,
+    body: &ApprovalDecision,
+) -> Result<()> {
+    let verb = match verdict {
+        Verdict::Approve => "approve",
+        Verdict::Reject => "reject",
+    };
+
+    let url = format!("{}/{verb}", plan_url(&request.cluster, &request.id));
+    send("POST", &url, Some(&to_json(body)?)).await.map(drop)
 }
 
-pub(crate) async fn stop_bulk(cluster: &str, digest: &str) -> Result<BulkProgress> {
-    from_json(
-        &send("POST", &format!("{}/stop", bulk_url(cluster, digest)), None)
-            .await?
-            .1,
-    )
+pub(crate) async fn stop_job(job: &Operation) -> Result<()> {
+    let url = format!("{}/stop", plan_url(&job.cluster, &job.id));
+    send("POST", &url, None).await.map(drop)
 }
 
-fn bulk_url(cluster: &str, digest: &str) -> String {
-    format!("{}/bulk/{}", cluster_url(cluster), encode(digest, false))
+fn plan_url(cluster: &str, id: &str) -> String {
+    format!("{}/plans/{}", cluster_url(cluster), encode(id, false))
 }
 
 pub(crate) async fn session() -> Result<UserBody> {
@@ -340,24 +352,6 @@ pub(crate) async fn permissions(cluster: &str, path: &str) -> Result<Permissions
         cluster_url(cluster),
         encode(path, true)
     ))
-    .await
-}
-
-/// Requests that the caller made or may decide.
-pub(crate) async fn approvals() -> Result<Vec<ApprovalBody>> {
-    get("/api/v1/approvals").await
-}
-
-pub(crate) async fn decide(
-    id: &str,
-    approve: bool,
-    body: &ApprovalDecision,
-) -> Result<ApprovalBody> {
-    let verb = if approve { "approve" } else { "reject" };
-    post(
-        &format!("/api/v1/approvals/{}/{verb}", encode(id, false)),
-        body,
-    )
     .await
 }
 

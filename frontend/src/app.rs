@@ -20,14 +20,14 @@ use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
 use crate::components::{
-    Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern,
-    review_dialog, skeleton, when,
+    Icon, ToastList, dynamic, empty_state, error_state, frame_class, hatch_pattern, review_dialog,
+    skeleton, when,
 };
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
-    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, Fetch, History, Permissions,
-    Reviews, Stream, Toasts, theme, use_fetch,
+    Clock, ClusterState, ConnectionState, CurrentUser, Fetch, History, Operations, Permissions,
+    Reviews, Stream, Toasts, show_job_toasts, theme, use_fetch,
 };
 use crate::{api, pages, text};
 
@@ -118,7 +118,7 @@ fn App() -> impl IntoView {
             <main class="main" id="main" tabindex="-1">{main_content(unknown_cluster, known_clusters)}</main>
         </div>
         {dynamic(freeze_view)}
-        {action_dialogs()}
+        {open_review()}
         {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
         <ToastList/>
         {hatch_pattern()}
@@ -140,45 +140,29 @@ fn provide_state() {
     let history = History::follow(router, clock, toasts);
     provide_context(history);
 
-    let bulk_jobs = BulkJobs::new(toasts);
-    provide_context(bulk_jobs);
     let user = CurrentUser::follow(stream);
     provide_context(user);
 
-    let reviews = Reviews::new(stream, router, toasts, user);
+    let operations = Operations::follow(user, clock);
+    provide_context(operations);
+    let reviews = Reviews::new(stream, router, toasts);
     provide_context(reviews);
+    show_job_toasts(operations, reviews, router, toasts);
+
     provide_context(Permissions::new(user, router));
 
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
     provide_context(cluster);
-
-    Effect::new(move || {
-        if stream.connection.get() == ConnectionState::Open && !cluster_name.read().is_empty() {
-            bulk_jobs.resume(cluster_name.get());
-        }
-    });
 }
 
-fn action_dialogs() -> impl IntoView {
+fn open_review() -> impl IntoView {
     let reviews = expect_context::<Reviews>();
-    let bulk_jobs = expect_context::<BulkJobs>();
 
-    let review_view = move || {
-        reviews
-            .open
-            .get()
-            .map(|review| untrack(|| review_dialog(review)))
-    };
-
-    let bulk_view = move || {
-        bulk_jobs
-            .open
-            .get()
-            .map(|dialog| untrack(|| bulk_dialog(dialog)))
-    };
-
-    view! { {dynamic(review_view)} {dynamic(bulk_view)} }
+    dynamic(move || {
+        let review = reviews.open.get()?;
+        Some(untrack(|| review_dialog(review)))
+    })
 }
 
 /// `None` unless the server is known not to have the cluster in the URL.

@@ -2,7 +2,6 @@
 
 mod action;
 mod badge;
-mod bulk;
 mod confirm_form;
 mod controls;
 mod dialog;
@@ -21,7 +20,6 @@ mod virtual_rows;
 
 pub(crate) use self::action::*;
 pub(crate) use self::badge::*;
-pub(crate) use self::bulk::*;
 pub(crate) use self::confirm_form::*;
 pub(crate) use self::controls::*;
 pub(crate) use self::dialog::*;

@@ -1,10 +1,11 @@
 //! The state of the page, as signals that components read.
 
-mod bulk;
 mod clock;
 mod cluster;
 mod fetch;
 mod history;
+mod job_toasts;
+mod operations;
 mod permissions;
 mod reviews;
 mod search;
@@ -13,11 +14,12 @@ mod theme;
 mod toasts;
 mod user;
 
-pub(crate) use self::bulk::*;
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;
 pub(crate) use self::fetch::*;
 pub(crate) use self::history::*;
+pub(crate) use self::job_toasts::*;
+pub(crate) use self::operations::*;
 pub(crate) use self::permissions::*;
 pub(crate) use self::reviews::*;
 pub(crate) use self::search::*;

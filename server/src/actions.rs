@@ -1,7 +1,8 @@
-//! Actions on znodes: plan, review, execute.
+//! Operations on znodes: plan, review, approve, execute.
 //!
 //! A person reviews a plan before it is executed. Right before the execution, the action is planned again. If the plan has changed,
-//! nothing is done. The audit log contains the intent before anything is written to ZooKeeper, and the outcome afterwards.
+//! a single action is refused, and a bulk job skips the item. The audit log contains the intent before anything is written to
+//! ZooKeeper, and the outcome afterwards.
 //!
 //! Only this module reads clusters without redaction. Its public functions redact their results.
 
@@ -11,48 +12,50 @@ mod bulk;
 mod commit_marker;
 mod executor;
 mod failpoint;
-mod idempotency;
+mod operation;
 mod planner;
+mod state;
+mod store;
 mod transaction;
+mod views;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use zooscope_cluster::Mirror;
 use zooscope_model::Revision;
-use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
-use zooscope_protocol::api::{
-    ApprovalBody, AuditDetail, AuditKind, AuditOutcome, ExecuteRequest, PlanBody,
+use zooscope_protocol::action::refusal::{
+    ExecutionRefusal, OperationRefusal, ReadRefusal, RequestRefusal,
 };
+use zooscope_protocol::action::{ExecutionResult, Prompt, SetData};
+use zooscope_protocol::api::{AuditDetail, AuditKind, AuditOutcome, ExecuteRequest};
+use zooscope_protocol::bulk::BulkRequest;
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role};
+use zooscope_protocol::operation::{
+    ExecutionBody, OperationBody, OperationPlan, OperationPlanBody, PlanRequest,
+};
+use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
 
 pub use executor::resolve_open_actions;
+pub use state::Verdict;
 
 use crate::app::{App, MirroredCluster};
 use crate::auth::permission::{self, Permission};
 use crate::auth::policy::Requirements;
-use crate::auth::visibility::VisibleRevision;
-use crate::auth::{Justification, Permit, Principal};
-use crate::lease::{Lease, LeaseStore};
-use approvals::{ApprovalRequest, Approvals};
-use bulk::BulkJobs;
+use crate::auth::{Justification, Permit, Principal, Visibility};
 use executor::Execution;
-use idempotency::{IdempotencyKeys, KeyStatus};
+use operation::{Operation, ReviewedPlan};
+use state::{Report, Request, State};
+use store::{Admission, Attempt, Caller, Store};
 
-/// The in-memory state of all actions.
+/// The operations of all users in all clusters.
 #[derive(Debug)]
 pub struct Actions {
     app: App,
     /// By cluster. They are not redacted, because hidden znodes and masked data decide who holds a lock.
     mirrors: HashMap<String, Mirror>,
-    /// The actions of the plans that people are reviewing.
-    pending_plans: LeaseStore<PlanKey, Action>,
-    approvals: Approvals,
-    idempotency_keys: IdempotencyKeys,
-    bulk_jobs: BulkJobs,
+    store: Arc<Store>,
 }
 
 /// Plans and executes the actions of one caller in one cluster.
@@ -65,19 +68,13 @@ pub struct ActionContext {
     principal: Principal,
 }
 
-/// The digest, the cluster, and the subject of the person who can execute the plan.
-type PlanKey = (String, String, String);
-
-/// How long a plan can be executed.
-const PLAN_LIFETIME: Duration = Duration::from_secs(120);
-
 /// Why a plan was not executed.
 #[derive(Debug)]
 pub enum ExecuteError {
     Refused(Refusal),
     /// Contains the new plan, which must be reviewed.
     PlanChanged(Box<Plan>),
-    AwaitsApproval(Box<ApprovalBody>),
+    AwaitsApproval(Box<OperationBody>),
 }
 
 impl From<Refusal> for ExecuteError {
@@ -91,10 +88,7 @@ impl Actions {
         Self {
             app,
             mirrors,
-            pending_plans: LeaseStore::new(PLAN_LIFETIME),
-            approvals: Approvals::default(),
-            idempotency_keys: IdempotencyKeys::default(),
-            bulk_jobs: BulkJobs::default(),
+            store: Arc::default(),
         }
     }
 
@@ -109,236 +103,222 @@ impl Actions {
         })
     }
 
-    /// Discards all plans and approvals that were not used yet, because they were made under an older policy.
+    /// Discards all operations that have not started, because they were planned and approved under an older policy.
     pub fn invalidate(&self) {
-        self.pending_plans.clear();
-        self.bulk_jobs.invalidate();
-        self.approvals.requests.clear();
-    }
-
-    /// Increases when a request for approval is made, decided or used.
-    pub fn approval_change_count(&self) -> u64 {
-        self.approvals.requests.change_count()
+        self.store.discard_all();
     }
 }
 
 impl ActionContext {
-    /// Plans an action, and returns the requirements of the policy.
-    pub async fn plan(&self, action: &Action) -> Result<PlanBody, Refusal> {
-        let mut planned = self.plan_unredacted(action).await;
-        match &mut planned {
-            Ok(body) => self.redact_plan(&mut body.plan),
-            Err(refusal) => self.visible_revision().redact_refusal(refusal),
-        }
-        planned
-    }
-
-    /// Executes a reviewed plan. Requests with the same idempotency key have the same result.
-    pub async fn execute(
-        &self,
-        digest: &str,
-        request: &ExecuteRequest,
-    ) -> Result<ExecutionResult, ExecuteError> {
-        validate(request)?;
-        // The keys of different people are independent, so that nobody learns the result of another person.
-        let key = format!("{}/{}", self.principal.subject, request.idempotency_key);
-        let keys = &self.actions.idempotency_keys;
-        let attempt = match keys.begin(&key, &format!("{}/{digest}", self.name()))? {
-            KeyStatus::New(attempt) => attempt,
-            KeyStatus::Finished(result) => return Ok(self.with_final_outcome(*result).await),
+    /// Plans an operation for the caller, and returns the requirements of the policy.
+    ///
+    /// Fails if the cluster is not live, if the caller lacks a permission, or if the action is not possible.
+    pub async fn plan(&self, request: PlanRequest) -> Result<OperationPlanBody, Refusal> {
+        let planned = match request {
+            PlanRequest::Action(action) => self.plan_action(&action).await,
+            PlanRequest::Job(request) => self.plan_bulk(request).await,
         };
 
-        let (action, lease) = self.reviewed_action(digest)?;
-        let mut result = self
-            .execute_unredacted(&action, digest, request, &key)
-            .await;
-        match &mut result {
-            Ok(ExecutionResult {
-                refusal: Some(refusal),
-                ..
-            })
-            | Err(ExecuteError::Refused(refusal)) => {
-                self.visible_revision().redact_refusal(refusal);
-            }
-            Err(ExecuteError::PlanChanged(plan)) => self.redact_plan(plan),
-            Err(ExecuteError::AwaitsApproval(approval)) => self.redact_plan(&mut approval.plan),
-            Ok(_) => {}
-        }
+        let plan = planned.map_err(|refusal| self.redacted(refusal))?;
+        let body = self.redacted_plan(&plan);
+        self.add_planned(plan);
 
-        let result = result?;
-        // A refused plan can be executed again, because nothing was changed.
-        if let Some(lease) = lease.filter(|_| result.outcome != Outcome::Refused) {
-            lease.consume();
-        }
-        attempt.finish(result.clone());
-        Ok(result)
+        Ok(body)
     }
 
-    async fn plan_unredacted(&self, action: &Action) -> Result<PlanBody, Refusal> {
+    /// Executes a reviewed action, or starts a reviewed job. Requests with the same idempotency key have the same result.
+    ///
+    /// After an error, nothing was changed in ZooKeeper by this request.
+    pub async fn execute(
+        &self,
+        id: &str,
+        request: &ExecuteRequest,
+    ) -> Result<ExecutionBody, ExecuteError> {
+        validate(request)?;
+
+        let caller = Caller {
+            subject: &self.principal.subject,
+            cluster: self.name(),
+        };
+        let attempt = match self.actions.store.begin(caller, id, request)? {
+            Admission::New(attempt) => attempt,
+            Admission::Repeated(operation) => return Ok(self.earlier_answer(&operation).await?),
+        };
+
+        let executed = match attempt.plan.clone() {
+            ReviewedPlan::Action(plan, _) => {
+                let result = self.execute_action(attempt, &plan, request).await;
+                result.map(|result| self.result_body(result))
+            }
+            ReviewedPlan::Job(job) => {
+                let started = self.start_job(attempt, job, request).await;
+                started.map(|job| ExecutionBody::Job(Box::new(job)))
+            }
+        };
+
+        executed.map_err(|error| match error {
+            ExecuteError::Refused(refusal) => self.redacted(refusal).into(),
+            redacted => redacted,
+        })
+    }
+
+    async fn plan_action(&self, action: &Action) -> Result<ReviewedPlan, Refusal> {
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
-        self.record_if_denied(action, self.check_action(action))
-            .await?;
+        self.require_permission(action).await?;
         self.refresh_watchers(action).await;
 
         let revision = self.live_revision(action).await?;
         let action = self.resolve_defaults(&revision, action)?;
 
         // Again, because the configuration may have added a path.
-        self.record_if_denied(&action, self.check_action(&action))
-            .await?;
+        self.require_permission(&action).await?;
         let plan = self.make_plan(&revision, &action).await?;
-        self.add_pending(plan).await
+        self.with_requirements(plan).await
+    }
+
+    async fn plan_bulk(&self, request: BulkRequest) -> Result<ReviewedPlan, Refusal> {
+        let kind = request.action.kind().into();
+        let planned = self.plan_job(request).await;
+
+        let job = self.record_if_denied(kind, None, planned).await?;
+        Ok(ReviewedPlan::Job(Arc::new(job)))
+    }
+
+    /// Fails if the policy forbids the plan.
+    async fn with_requirements(&self, plan: Plan) -> Result<ReviewedPlan, Refusal> {
+        let action = &plan.action;
+        let checked = self.check_plan(&plan);
+        let requirements = self
+            .record_if_denied(action.kind().into(), action.path(), checked)
+            .await?;
+
+        Ok(ReviewedPlan::Action(Arc::new(plan), requirements.into()))
+    }
+
+    fn add_planned(&self, plan: ReviewedPlan) {
+        let operation = Operation::new(&self.principal, self.name(), plan);
+        self.actions.store.add(operation);
     }
 
     /// Repeats the plan on the newest revision, and executes it if it is still the same.
-    async fn execute_unredacted(
+    async fn execute_action(
         &self,
-        action: &Action,
-        digest: &str,
+        mut attempt: Attempt,
+        reviewed: &Plan,
         request: &ExecuteRequest,
-        key: &str,
     ) -> Result<ExecutionResult, ExecuteError> {
-        self.record_if_denied(action, self.check_action(action))
-            .await?;
+        let action = &reviewed.action;
+        self.require_permission(action).await?;
+
         let revision = self.live_revision(action).await?;
-        let plan = self.make_plan(&revision, action).await?;
-        if plan.digest != digest {
-            let changed = self.add_pending(plan).await?;
-            return Err(ExecuteError::PlanChanged(Box::new(changed.plan)));
+        let mut plan = self.make_plan(&revision, action).await?;
+        let current = self.with_requirements(plan.clone()).await?;
+
+        if plan.digest != reviewed.digest {
+            self.add_planned(current);
+            self.redact_plan(&mut plan);
+            return Err(ExecuteError::PlanChanged(Box::new(plan)));
         }
 
-        if plan.always_needs_confirmation() {
-            check_confirmation(&plan.confirm, request)?;
-        }
+        attempt.plan = current;
+        let permit = self.authorize(&mut attempt, request).await?;
 
-        let (permit, approved_by) = self.authorize(&plan, request).await?;
-        let audit_id = commit_marker::operation_id(self.name(), &plan.digest, key);
+        // The keys of different people are independent.
+        let key = format!("{}/{}", self.principal.subject, request.idempotency_key);
+        let audit_id = commit_marker::operation_id(self.name(), &plan.digest, &key);
         let mut execution = Execution::new(self, plan, permit, request, &audit_id).await?;
-        execution.entry.detail = approved_by.map(|user| {
-            AuditDetail::ApprovedBy {
-                user: Verbatim::new(user),
-            }
-            .into()
-        });
-        Ok(execution.run(self).await?)
+        execution.entry.detail = approval_detail(&attempt);
+
+        let result = execution.run(self).await?;
+        attempt.finish(Report::Action(result.clone()));
+        Ok(result)
     }
 
-    /// Lets the caller execute a plan, unless the policy forbids it.
-    async fn add_pending(&self, plan: Plan) -> Result<PlanBody, Refusal> {
-        let requirements = self
-            .record_if_denied(&plan.action, self.check_plan(&plan))
-            .await?;
-        let key = (
-            plan.digest.clone(),
-            self.name().to_owned(),
-            self.principal.subject.clone(),
-        );
-        self.actions
-            .pending_plans
-            .lock()
-            .insert(key, plan.action.clone());
-
-        Ok(PlanBody {
-            plan,
-            requirements: requirements.into(),
-        })
-    }
-
-    /// The action of a reviewed plan. The lease prevents concurrent executions.
-    fn reviewed_action(
-        &self,
-        digest: &str,
-    ) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
-        let actions = &self.actions;
-        let principal = &self.principal;
-        let key = (
-            digest.to_owned(),
-            self.name().to_owned(),
-            principal.subject.clone(),
-        );
-        if let Some(lease) = actions.pending_plans.lease(key) {
-            return Ok((lease.value.clone(), Some(lease)));
-        }
-
-        // A request for approval lives longer than the plan.
-        let action = actions.approvals.requested_action(principal, self.name(), digest).ok_or_else(|| {
-            let detail =
-                "this plan does not exist, was already executed, or is older than two minutes; plan again";
-            Refusal::new(RefusalCode::UnknownPlan, detail)
-        })?;
-        Ok((action, None))
-    }
-
-    /// Returns the permit for a plan, and who approved it if that was required. Requests the approval if it is missing.
+    /// Starts the operation and returns its permit, or requests the approval that it lacks.
     async fn authorize(
         &self,
-        plan: &Plan,
+        attempt: &mut Attempt,
         request: &ExecuteRequest,
-    ) -> Result<(Permit, Option<String>), ExecuteError> {
-        let app = &self.app;
-        let principal = &self.principal;
-        let cluster = self.name();
-        app.authorizer.check_safeguards(principal, plan, cluster)?;
+    ) -> Result<Permit, ExecuteError> {
+        let plan = &attempt.plan;
+        let confirmed = plan.confirmation().accepts(&request.confirm);
+        if plan.always_needs_confirmation() && !confirmed {
+            let prompt = plan
+                .confirmation()
+                .what
+                .fact()
+                .copied()
+                .unwrap_or(Prompt::Unknown);
+            return Err(Refusal::from(OperationRefusal::WrongConfirmation { prompt }).into());
+        }
 
-        let reason = request.reason.trim();
-        let ticket = request.ticket.as_deref().map(str::trim);
-        let approval = ApprovalRequest {
-            cluster,
-            plan,
-            reason,
-            ticket,
-        };
-        let lease = self.actions.approvals.lease_approval(principal, approval)?;
+        // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
+        attempt.check_room()?;
+
+        let request = Request::from(request);
         let justification = Justification {
-            reason,
-            ticket,
-            confirmed: plan.confirm.accepts(&request.confirm),
-            approved: lease.is_some(),
+            reason: &request.reason,
+            ticket: request.ticket.as_deref(),
+            confirmed,
+            approved: attempt.approver().is_some(),
         };
 
-        let permissions = Permission::for_action(&plan.action);
-        let paths = permission::affected_paths(plan);
-        let permit =
-            app.authorizer
-                .authorize(principal, &permissions, &paths, cluster, &justification);
-        match self.record_if_denied(&plan.action, permit).await {
-            Ok(permit) => Ok((permit, lease.and_then(|lease| lease.consume().decided_by))),
-            Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
-                let (body, is_new) = self.actions.approvals.request(principal, approval)?;
-                if is_new {
-                    let detail = AuditDetail::ApprovalRequested {
-                        action: plan.action.kind(),
-                        digest: Verbatim::new(&plan.digest),
-                        reason: Verbatim::new(reason),
-                    };
-                    let event = app
-                        .audit
-                        .record_event_intent(principal, AuditKind::Approval, detail)
-                        .await?;
-                    app.audit.record_event_outcome(event, None).await;
-                }
+        let permit = self.app.authorizer.authorize(
+            &self.principal,
+            &plan.permissions(),
+            &plan.affected_paths(),
+            self.name(),
+            &justification,
+        );
 
+        let action = attempt.operation.kind;
+        match self
+            .record_if_denied(action.into(), plan.path(), permit)
+            .await
+        {
+            Ok(permit) => {
+                attempt.start()?;
+                Ok(permit)
+            }
+            Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
+                let body = self.request_approval(attempt, request).await?;
                 Err(ExecuteError::AwaitsApproval(Box::new(body)))
             }
             Err(refusal) => {
-                let subject = &principal.subject;
-                let action = plan.action.kind();
+                let subject = &self.principal.subject;
+                let cluster = self.name();
                 tracing::warn!(subject, cluster, %action, code = ?refusal.code, "an action was refused");
                 Err(refusal.into())
             }
         }
     }
 
+    /// The answer to a request whose idempotency key has already finished this action, or started this job.
+    async fn earlier_answer(&self, operation: &Operation) -> Result<ExecutionBody, Refusal> {
+        Ok(match &operation.state {
+            State::Finished(_, Report::Action(result)) => {
+                self.result_body(self.with_final_outcome(result.clone()).await)
+            }
+            _ => ExecutionBody::Job(Box::new(self.summary(operation)?)),
+        })
+    }
+
     /// Refuses people whose role has changed since they signed in.
     fn check_role(&self) -> Result<(), Refusal> {
-        let Principal { name, role, .. } = &self.principal;
         if self.app.authenticator.has_current_role(&self.principal) {
             return Ok(());
         }
-        Err(Refusal::new(
-            RefusalCode::Forbidden,
-            format!("{name} no longer has the role {role}"),
-        ))
+
+        let user = Verbatim::new(&self.principal.name);
+        let role = self.principal.role;
+        Err(OperationRefusal::RoleLost { user, role }.into())
+    }
+
+    /// Like [`Self::check_action`], and records a denial.
+    async fn require_permission(&self, action: &Action) -> Result<(), Refusal> {
+        let checked = self.check_action(action);
+        self.record_if_denied(action.kind().into(), action.path(), checked)
+            .await
     }
 
     /// Checks the permission for the paths that an action names.
@@ -351,12 +331,13 @@ impl ActionContext {
         }
 
         authorizer.check(&self.principal, &permissions, &paths, self.name())?;
-        let visibility = authorizer.visibility(&self.principal, self.name());
+
         match action {
             // A refusal of identical data would let the caller guess the data.
-            Action::SetData(SetData { target, .. }) if !visibility.can_see_data(&target.path) => {
-                let detail = "you cannot see the data of this znode, so you cannot replace it";
-                Err(Refusal::new(RefusalCode::Forbidden, detail))
+            Action::SetData(SetData { target, .. })
+                if !self.visibility().can_see_data(&target.path) =>
+            {
+                Err(OperationRefusal::ReplacesMaskedData.into())
             }
             _ => Ok(()),
         }
@@ -374,11 +355,10 @@ impl ActionContext {
 
     async fn record_if_denied<T>(
         &self,
-        action: &Action,
+        kind: AuditKind,
+        path: Option<&ZnodePath>,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let kind = action.kind().into();
-        let path = action.path();
         self.app
             .audit
             .record_if_denied(&self.principal, kind, Some(self.name()), path, result)
@@ -407,11 +387,10 @@ impl ActionContext {
                 ..result
             },
             Some(AuditOutcome::Refused) => {
-                let mut refusal = match last.detail.as_ref().and_then(Statement::fact) {
+                let refusal = match last.detail.as_ref().and_then(Statement::fact) {
                     Some(AuditDetail::Refused { refusal }) => refusal.clone(),
                     _ => ExecutionRefusal::NotCommitted.into(),
                 };
-                self.visible_revision().redact_refusal(&mut refusal);
 
                 ExecutionResult {
                     outcome: Outcome::Refused,
@@ -423,8 +402,37 @@ impl ActionContext {
         }
     }
 
+    fn result_body(&self, mut result: ExecutionResult) -> ExecutionBody {
+        result.refusal.redact(&self.visibility());
+        ExecutionBody::Action(result)
+    }
+
+    fn redacted(&self, mut refusal: Refusal) -> Refusal {
+        refusal.redact(&self.visibility());
+        refusal
+    }
+
+    fn redacted_plan(&self, plan: &ReviewedPlan) -> OperationPlanBody {
+        match plan {
+            ReviewedPlan::Action(plan, requirements) => {
+                let mut plan = Plan::clone(plan);
+                self.redact_plan(&mut plan);
+
+                OperationPlanBody {
+                    plan: OperationPlan::Action(plan),
+                    requirements: requirements.clone(),
+                }
+            }
+            ReviewedPlan::Job(job) => OperationPlanBody {
+                plan: OperationPlan::Job(job.redacted_plan(&self.visibility())),
+                requirements: job.requirements.clone().into(),
+            },
+        }
+    }
+
     fn redact_plan(&self, plan: &mut Plan) {
-        self.visible_revision().redact_plan(plan);
+        plan.redact(&self.visibility());
+
         // As in the ACL of a znode, the hashes are for administrators.
         if self.principal.role < Role::Admin {
             plan.remove_password_hashes();
@@ -435,59 +443,43 @@ impl ActionContext {
         &self.cluster.config.name
     }
 
-    fn visible_revision(&self) -> Arc<VisibleRevision> {
-        self.app.visible(&self.cluster, &self.principal).revision()
+    fn visibility(&self) -> Visibility {
+        self.app.authorizer.visibility(&self.principal, self.name())
     }
+}
+
+/// Names the approver in the audit entries of an execution.
+fn approval_detail(attempt: &Attempt) -> Option<Statement<AuditDetail>> {
+    let user = Verbatim::new(attempt.approver()?);
+    Some(AuditDetail::ApprovedBy { user }.into())
 }
 
 fn check_live(revision: &Revision) -> Result<(), Refusal> {
     if revision.info.is_keeper() {
-        let detail = "this cluster is ClickHouse Keeper, on which the console is read-only; use clickhouse-keeper-client";
-        return Err(Refusal::new(RefusalCode::ReadOnly, detail));
+        return Err(OperationRefusal::KeeperIsReadOnly.into());
     }
     if !revision.info.status.allows_actions() {
-        let detail =
-            "the console is not up to date with the cluster; wait until its status is live again";
-        return Err(Refusal::new(RefusalCode::NotLive, detail));
+        return Err(ReadRefusal::MirrorOutdated.into());
     }
 
-    Ok(())
-}
-
-fn check_confirmation(
-    confirmation: &Confirmation,
-    request: &ExecuteRequest,
-) -> Result<(), Refusal> {
-    if !confirmation.accepts(&request.confirm) {
-        let detail = format!(
-            "`confirm` does not match {}; nothing was done",
-            confirmation.what
-        );
-        return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
-    }
     Ok(())
 }
 
 fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
-    let reason = request.reason.trim().chars().count();
-    if !(3..=500).contains(&reason) {
-        return Err(Refusal::new(
-            RefusalCode::NoReason,
-            "`reason` must have 3 to 500 characters",
-        ));
+    if !(3..=500).contains(&request.reason.trim().chars().count()) {
+        return Err(RequestRefusal::InvalidReason.into());
     }
 
     let key = &request.idempotency_key;
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if key.is_empty() || key.len() > 64 || !key.chars().all(is_valid) {
-        let detail = "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'";
-        return Err(Refusal::new(RefusalCode::BadRequest, detail));
+        return Err(OperationRefusal::InvalidKey.into());
     }
 
     let ticket = request.ticket.as_deref().unwrap_or_default();
     if ticket.chars().count() > 100 || ticket.chars().any(char::is_control) {
-        let detail = "`ticket` must be one line of at most 100 characters";
-        return Err(Refusal::new(RefusalCode::BadRequest, detail));
+        return Err(OperationRefusal::InvalidTicket.into());
     }
+
     Ok(())
 }

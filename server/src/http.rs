@@ -1,10 +1,8 @@
 //! The HTTP API and the site.
 
 mod actions;
-mod approvals;
 mod assets;
 mod audit;
-mod bulk;
 mod clusters;
 mod download;
 mod export;
@@ -19,6 +17,7 @@ mod metrics;
 mod middleware;
 mod one_time_key;
 mod openapi;
+mod plans;
 mod problem;
 mod queues;
 mod recipes;
@@ -39,10 +38,10 @@ use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
-use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::api::{ApprovalRequired, AuditEntry, UserBody};
+use zooscope_protocol::api::{AuditEntry, UserBody};
 use zooscope_protocol::history::Incident;
+use zooscope_protocol::operation::{ApprovalRequired, ExecutionBody};
 
 pub use openapi::Method;
 pub use problem::Problem;
@@ -259,29 +258,41 @@ fn history_routes() -> Routes {
 
 fn action_routes() -> Routes {
     Routes::default()
-        .post("/clusters/{cluster}/plans", actions::plan, "Plan an action")
         .post(
-            "/clusters/{cluster}/plans/{digest}/execute",
-            actions::execute,
+            "/clusters/{cluster}/plans",
+            plans::create,
+            "Plan an action or a bulk job",
+        )
+        .get(
+            "/clusters/{cluster}/plans",
+            plans::list,
+            "List requests for approval and bulk jobs",
+        )
+        .get(
+            "/clusters/{cluster}/plans/{id}",
+            plans::get,
+            "Get an operation",
+        )
+        .post(
+            "/clusters/{cluster}/plans/{id}/execute",
+            plans::execute,
             "Execute a plan",
         )
-        .returns::<ExecutionResult>(StatusCode::OK)
+        .returns::<ExecutionBody>(StatusCode::OK)
         .returns::<ApprovalRequired>(StatusCode::ACCEPTED)
-        .get("/clusters/{cluster}/bulk", bulk::list, "List bulk jobs")
-        .post("/clusters/{cluster}/bulk", bulk::plan, "Plan a bulk job")
-        .get(
-            "/clusters/{cluster}/bulk/{digest}",
-            bulk::progress,
-            "Get the progress of a bulk job",
+        .post(
+            "/clusters/{cluster}/plans/{id}/approve",
+            plans::approve,
+            "Approve a request",
         )
         .post(
-            "/clusters/{cluster}/bulk/{digest}/execute",
-            bulk::execute,
-            "Start a bulk job",
+            "/clusters/{cluster}/plans/{id}/reject",
+            plans::reject,
+            "Reject a request",
         )
         .post(
-            "/clusters/{cluster}/bulk/{digest}/stop",
-            bulk::stop,
+            "/clusters/{cluster}/plans/{id}/stop",
+            plans::stop,
             "Stop a bulk job",
         )
 }
@@ -320,17 +331,6 @@ fn permission_routes() -> Routes {
             "List your permissions at a path",
         )
         .post("/freeze", actions::freeze, "Stop or resume all actions")
-        .get("/approvals", approvals::list, "List requests for approval")
-        .post(
-            "/approvals/{id}/approve",
-            approvals::approve,
-            "Approve a request",
-        )
-        .post(
-            "/approvals/{id}/reject",
-            approvals::reject,
-            "Reject a request",
-        )
 }
 
 fn user_routes() -> Routes {

@@ -9,7 +9,6 @@ pub mod clock;
 pub mod config;
 pub mod http;
 pub mod http_client;
-pub mod lease;
 pub mod metrics;
 pub mod quota;
 pub mod recipes;

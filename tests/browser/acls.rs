@@ -64,9 +64,9 @@ async fn acl_is_set_for_a_subtree() {
     browser
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
-    browser.fill("bulk-reason", "ana reads everything").await;
-    browser.fill("bulk-confirm", "3").await;
-    browser.click("bulk-execute").await;
+    browser.fill("plan-reason", "ana reads everything").await;
+    browser.fill("plan-confirm", "3").await;
+    browser.click("plan-execute").await;
     browser
         .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
         .await;
@@ -74,7 +74,7 @@ async fn acl_is_set_for_a_subtree() {
         assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");
     }
 
-    browser.click("bulk-restore").await;
+    browser.click("plan-undo").await;
     browser
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "1")
         .await;

@@ -1,7 +1,8 @@
-//! Actions that need the approval of a second person.
+//! Actions and bulk jobs that need the approval of a second person.
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
+use harness::queue_fixture::{count_items, create_items};
 use harness::{Console, ObjectState, zookeeper};
 use zooscope_protocol::Action;
 
@@ -15,6 +16,7 @@ const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n
 const REQUEST: &str = "[data-testid=plan-request]";
 const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
+const PROGRESS: &str = "[data-testid=bulk-progress]";
 
 /// Opens the lock as `ann`, and the approvals as another user.
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
@@ -215,4 +217,105 @@ async fn request_about_a_znode_links_to_the_tree() {
         .wait_for_text("[data-testid=node-panel]", "old value")
         .await;
     browser.close().await;
+}
+
+/// Fills in the open dialog of a job, and asks for approval.
+async fn request_job(requester: &Browser, reason: &str, confirmation: &str) {
+    requester.fill("plan-reason", reason).await;
+    requester.fill("plan-confirm", confirmation).await;
+    requester.wait_for_text(EXECUTE, "Ask for approval").await;
+    requester.click("plan-execute").await;
+    requester
+        .wait_for_attribute(REQUEST, "data-state", "waiting")
+        .await;
+}
+
+async fn approve_job(approver: &Browser, texts: &[&str]) {
+    approver.wait_for_texts(CARD, texts).await;
+    approver.click_selector(APPROVE).await;
+    approver
+        .wait_for_attribute(CARD, "data-state", "approved")
+        .await;
+}
+
+#[tokio::test]
+async fn bulk_delete_is_requested_approved_stopped_and_undone() {
+    let fixture = start_with_users(RULES).await;
+    let console = &fixture.console;
+    let observer = fixture.client().await;
+    create_items(&observer, "/two/queue", "item", 120).await;
+    console
+        .sign_in("bob")
+        .await
+        .wait_for_items("/two/queue", 120)
+        .await;
+    let before = count_items(&observer, &["/two/queue"]).await;
+
+    let bob = Browser::start().await;
+    let eve = Browser::start().await;
+    open_as(&bob, console, "bob", "queue?path=/two/queue").await;
+    open_as(&eve, console, "eve", "approvals").await;
+
+    bob.click("item-mark").await;
+    bob.click("bulk-all").await;
+    bob.click("bulk-delete").await;
+    request_job(&bob, "nobody reads these", "120").await;
+    check_appearance(&bob, "job-waiting").await;
+
+    eve.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "120")
+        .await;
+    check_appearance(&eve, "approvals-job").await;
+
+    // The request outlives its dialog.
+    bob.click("plan-cancel").await;
+    approve_job(&eve, &["Delete znodes in", "bob", "nobody reads these"]).await;
+    bob.click_selector(".rail-item[href$=approvals]").await;
+    bob.click_selector(&format!(
+        "{CARD}[data-state=approved] [data-testid=approval-open]"
+    ))
+    .await;
+    bob.wait_for_attribute(REQUEST, "data-state", "approved")
+        .await;
+    bob.fill("plan-confirm", "120").await;
+
+    // The job waits before the second of its three batches.
+    console.arm_failpoint("batch", 2);
+    bob.click("plan-execute").await;
+    console.wait_for_failpoint().await;
+
+    for browser in [&bob, &eve] {
+        browser
+            .wait_for_exact_text("[data-testid=bulk-done]", "50")
+            .await;
+    }
+    check_appearance(&bob, "job-running").await;
+    check_appearance(&eve, "approvals-running").await;
+
+    bob.click("bulk-stop").await;
+    bob.wait_for_attribute(PROGRESS, "data-state", "stopping")
+        .await;
+    console.disarm_failpoint();
+
+    bob.wait_for_attribute(PROGRESS, "data-state", "stopped")
+        .await;
+    bob.wait_for_exact_text("[data-testid=bulk-to-do]", "20")
+        .await;
+    assert_eq!(count_items(&observer, &["/two/queue"]).await.len(), 20);
+    check_appearance(&bob, "job-stopped").await;
+
+    // The undo needs an approval of its own.
+    bob.click("plan-undo").await;
+    bob.wait_for_attribute("dialog [data-testid=bulk-plan]", "data-count", "2")
+        .await;
+    request_job(&bob, "the wrong queue", "2").await;
+    approve_job(&eve, &["Restore znodes in", "the wrong queue"]).await;
+
+    bob.wait_until_enabled(EXECUTE, true).await;
+    bob.click("plan-execute").await;
+    bob.wait_for_attribute(PROGRESS, "data-state", "done").await;
+    assert_eq!(count_items(&observer, &["/two/queue"]).await, before);
+
+    eve.wait_for_text("main", "No pending approvals").await;
+    bob.close().await;
+    eve.close().await;
 }

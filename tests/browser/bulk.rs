@@ -7,13 +7,12 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows,
+    PLAN_DIALOG, click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows,
 };
 
 const QUEUE: &str = "/bulk/mail";
 const ENTRIES: &str = "/bulk/mail/entries";
 const DEAD_LETTERS: &str = "/bulk/mail-dead-letter";
-const DIALOG: &str = "[data-testid=bulk-dialog]";
 const PROGRESS: &str = "[data-testid=bulk-progress]";
 
 #[tokio::test]
@@ -59,16 +58,16 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
-    wait_for_focus(&browser, "[data-testid=bulk-reason]").await;
+    wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     check_appearance(&browser, "bulk").await;
-    browser.fill("bulk-reason", "they break the worker").await;
+    browser.fill("plan-reason", "they break the worker").await;
     assert!(
-        !browser.is_enabled("[data-testid=bulk-execute]").await,
+        !browser.is_enabled("[data-testid=plan-execute]").await,
         "the confirmation is missing"
     );
 
-    browser.fill("bulk-confirm", "3").await;
-    browser.click("bulk-execute").await;
+    browser.fill("plan-confirm", "3").await;
+    browser.click("plan-execute").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")
         .await;
@@ -78,8 +77,8 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
 
     check_appearance(&browser, "bulk-done").await;
-    browser.click("bulk-close").await;
-    browser.wait_until_gone(DIALOG).await;
+    browser.click("plan-close").await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
     assert_eq!(
         zookeeper::wait_for_children(&observer, ENTRIES, 1).await,
         [items[1].as_str()]
@@ -112,9 +111,9 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
-    browser.fill("bulk-reason", "the worker is fixed").await;
-    browser.fill("bulk-confirm", "3").await;
-    browser.click("bulk-execute").await;
+    browser.fill("plan-reason", "the worker is fixed").await;
+    browser.fill("plan-confirm", "3").await;
+    browser.click("plan-execute").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")
         .await;

@@ -37,13 +37,11 @@ async fn responses_match_openapi_document() {
     // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
     let mut document: serde_json::Value = bob.get_json("/openapi.json").await;
     let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
-    for (name, body) in [
-        ("plans", json!(dead_letter_action(&items[1]))),
-        ("bulk", bulk),
-    ] {
-        document["paths"][format!("/clusters/{{cluster}}/{name}")]["post"]["requestBody"]["content"]
-            ["application/json"]["example"] = body;
-    }
+    document["paths"]["/clusters/{cluster}/plans"]["post"]["requestBody"]["content"]["application/json"]
+        ["examples"] = json!({
+        "action": {"value": dead_letter_action(&items[1])},
+        "job": {"value": bulk},
+    });
 
     for (path, methods) in document["paths"].as_object_mut().unwrap() {
         let Some(parameters) = methods

@@ -6,11 +6,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, ORIGIN};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
     AuditPage, CSRF_HEADER, ClusterBody, ExecuteRequest, LockBody, Page, Problem, QueueBody,
 };
 use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
+use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::{
     Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target,
 };
@@ -424,26 +426,54 @@ impl ApiClient {
     }
 
     pub async fn plan_bulk(&self, request: &impl Serialize) -> ApiResult<BulkPlan> {
-        self.post(&format!("/clusters/{CLUSTER}/bulk"), request)
+        self.post(&format!("/clusters/{CLUSTER}/plans"), request)
             .await
             .result()
     }
 
     pub async fn start_bulk(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<BulkProgress> {
-        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), body)
-            .await
-            .result()
+        let job: Operation = self.post_execution(digest, body).await.result()?;
+        Ok(job.progress.expect("the job has started"))
     }
 
+    /// Sends an execution that must wait for a second person.
+    pub async fn request_approval(&self, digest: &str, body: &ExecuteRequest) -> OperationBody {
+        let reply = self.post_execution(digest, body).await;
+        assert_eq!(reply.status, 202, "{}", reply.text);
+        reply.json::<ApprovalRequired>().approval
+    }
+
+    /// `verb` is `approve` or `reject`.
+    pub async fn decide(&self, request: &Operation, verb: &str) -> ApiResult<Operation> {
+        let path = format!("/clusters/{CLUSTER}/plans/{}/{verb}", request.id);
+        let decision = json!({"digest": request.digest, "reason": "seen"});
+        self.post(&path, &decision).await.result()
+    }
+
+    pub async fn stop_bulk(&self, digest: &str) -> ApiResult<Operation> {
+        let path = format!("/clusters/{CLUSTER}/plans/{digest}/stop");
+        self.post(&path, &json!({})).await.result()
+    }
+
+    /// The requests for approval and the started jobs, the newest first.
+    pub async fn operations(&self) -> Vec<Operation> {
+        self.get_json(&format!("/clusters/{CLUSTER}/plans")).await
+    }
+
+    /// With up to 10,000 results.
     pub async fn bulk(&self, digest: &str) -> BulkProgress {
-        self.get_json(&format!("/clusters/{CLUSTER}/bulk/{digest}?limit=10000"))
-            .await
+        self.progress(digest, 10_000).await
+    }
+
+    async fn progress(&self, digest: &str, results: u32) -> BulkProgress {
+        let path = format!("/clusters/{CLUSTER}/plans/{digest}?limit={results}");
+        let job: Operation = self.get_json(&path).await;
+        job.progress.expect("the job has started")
     }
 
     pub async fn wait_for_bulk(&self, digest: &str, limit: Duration) -> BulkProgress {
-        let without_results = format!("/clusters/{CLUSTER}/bulk/{digest}?limit=1");
         eventually("the bulk has ended", limit, async || {
-            let progress: BulkProgress = self.get_json(&without_results).await;
+            let progress = self.progress(digest, 1).await;
             if progress.is_finished() {
                 Ok(())
             } else {

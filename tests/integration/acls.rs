@@ -200,7 +200,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     client.set_acl(changed[1], &other_acl, None).await.unwrap();
     let stopping = console
         .post(
-            &format!("/clusters/{CLUSTER}/bulk/{}/stop", plan.digest),
+            &format!("/clusters/{CLUSTER}/plans/{}/stop", plan.digest),
             &json!({}),
         )
         .await;

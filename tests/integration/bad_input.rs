@@ -408,8 +408,8 @@ const NUMBER_PARAMETERS: [(&str, &str, u64); 18] = [
     ("/clusters/test/incidents?", "before", u64::MAX),
     ("/audit?", "limit", 10_000),
     ("/audit?", "after", u64::MAX),
-    ("/clusters/test/bulk/x?", "after", u32::MAX as u64),
-    ("/clusters/test/bulk/x?", "limit", 10_000),
+    ("/clusters/test/plans/x?", "after", u32::MAX as u64),
+    ("/clusters/test/plans/x?", "limit", 10_000),
 ];
 /// URL and name of parameters with a fixed set of words.
 const WORD_PARAMETERS: [(&str, &str); 13] = [

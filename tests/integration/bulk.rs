@@ -9,7 +9,7 @@ use harness::{Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkProgress, BulkRequest, BulkState, SelectedItems, Selection,
+    BulkAction, BulkOutcome, BulkRequest, BulkState, SelectedItems, Selection,
 };
 use zooscope_protocol::{RefusalCode, Target, Zxid};
 
@@ -131,8 +131,7 @@ async fn bulk_skips_changed_items() {
             .sum::<usize>(),
         188
     );
-    let list: Vec<BulkProgress> = console.get_json("/clusters/test/bulk").await;
-    assert_eq!(list.len(), 2);
+    assert_eq!(console.operations().await.len(), 2);
 }
 
 #[tokio::test]
@@ -191,14 +190,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         .unwrap();
     console.wait_for_failpoint().await;
 
-    let stopping = console
-        .post(
-            &format!("/clusters/test/bulk/{}/stop", plan.digest),
-            &json!({}),
-        )
-        .await;
-    assert_eq!(stopping.status, 200, "{}", stopping.text);
-
+    console.stop_bulk(&plan.digest).await.unwrap();
     console.disarm_failpoint();
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!(
@@ -242,7 +234,13 @@ async fn unknown_outcome_ends_bulk() {
         "{:?}",
         finished.stop_reason
     );
-    assert!(finished.stop_reason.unwrap().contains("is unknown"));
+    assert!(
+        finished
+            .stop_reason
+            .unwrap()
+            .to_string()
+            .contains("is unknown")
+    );
 
     let unknown = finished
         .results
@@ -357,6 +355,12 @@ async fn freeze_ends_running_bulk() {
         ),
         (BulkState::Broken, 50, 50, 20)
     );
-    assert!(finished.stop_reason.unwrap().contains("an incident"));
+    assert!(
+        finished
+            .stop_reason
+            .unwrap()
+            .to_string()
+            .contains("an incident")
+    );
     assert_eq!(count_items(&client, &["/frozen/queue"]).await.len(), 70);
 }

@@ -199,14 +199,8 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     assert_eq!(child_names(&client, "/locks/pay").await.len(), 2);
 
     let bob = fixture.console.sign_in("bob").await;
-    let request = bob.get_json::<Value>("/approvals").await[0].take();
-    let address = format!("/approvals/{}/approve", request["id"].as_str().unwrap());
-    assert_eq!(
-        bob.post(&address, &json!({"digest": request["plan"]["digest"]}))
-            .await
-            .status,
-        200
-    );
+    let request = bob.operations().await.remove(0);
+    bob.decide(&request, "approve").await.unwrap();
 
     expect(release, operator, 0, "Now held by b.").await;
     kazoo.wait_for_state("b", ObjectState::Holding).await;

@@ -145,7 +145,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
                 (BulkState::Broken, 50, 50, 20)
             );
 
-            let reason = ended.stop_reason.unwrap();
+            let reason = ended.stop_reason.unwrap().to_string();
             assert!(
                 reason.contains("ann no longer has the role operator"),
                 "{reason}"

@@ -27,6 +27,7 @@ mod history;
 mod holder_check;
 mod incidents;
 mod item_actions;
+mod job_approvals;
 mod kazoo_recipes;
 mod mirror;
 mod oidc;

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalRequired, ApprovalState, AuditKind, AuditOutcome, AuditPage,
-    ExecuteRequest, PermissionsBody, PlanBody, UserBody,
+    AuditKind, AuditOutcome, AuditPage, ExecuteRequest, PermissionsBody, PlanBody, UserBody,
 };
+use zooscope_protocol::operation::{Operation, OperationBody, OperationState};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
 use crate::auth::start_with_users;
@@ -230,11 +230,7 @@ async fn approved_action_is_executed_once() {
 
     let plan = plan.plan;
     let body = confirmation(&plan.confirm.expected, "two-1");
-    let request_approval = async || {
-        let reply = ann.post_execution(&plan.digest, &body).await;
-        assert_eq!(reply.status, 202, "{}", reply.text);
-        reply.json::<ApprovalRequired>().approval
-    };
+    let request_approval = async || ann.request_approval(&plan.digest, &body).await.operation;
 
     let approval = request_approval().await;
     assert_eq!(
@@ -244,11 +240,10 @@ async fn approved_action_is_executed_once() {
     );
     assert_eq!(
         (approval.requested_by.as_str(), approval.state),
-        ("ann", ApprovalState::Waiting)
+        ("ann", OperationState::Waiting)
     );
 
-    let list =
-        async |user: &ApiClient| user.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
+    let list = async |user: &ApiClient| user.operations().await.len();
     assert_eq!(
         [
             list(&vic).await,
@@ -260,7 +255,7 @@ async fn approved_action_is_executed_once() {
     );
 
     let decision = json!({"digest": plan.digest, "reason": "seen"});
-    let approve = format!("/approvals/{}/approve", approval.id);
+    let approve = format!("/clusters/test/plans/{}/approve", approval.id);
     for (user, expected) in [
         (&vic, RefusalCode::Forbidden),
         (&ann, RefusalCode::Forbidden),
@@ -354,57 +349,40 @@ async fn changed_action_is_not_approved_or_executed() {
         let action = hold_lock(&kazoo, &ann, path).await;
         let plan = ann.plan(&action).await.unwrap();
         let body = confirmation(&plan.confirm.expected, key);
-        let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
-        (plan, body, waiting.approval.id)
+        let request = ann.request_approval(&plan.digest, &body).await.operation;
+        (plan, body, request)
     };
 
-    let (plan, body, id) = request_approval("/two/rejected", "r-1").await;
-    let decision = json!({"digest": plan.digest, "reason": "no"});
-    assert_eq!(
-        bob.post(&format!("/approvals/{id}/reject"), &decision)
-            .await
-            .status,
-        200
-    );
+    let (plan, body, request) = request_approval("/two/rejected", "r-1").await;
+    bob.decide(&request, "reject").await.unwrap();
     assert_eq!(
         execution_error(&ann, &plan, &body).await,
         RefusalCode::Rejected
     );
 
-    let (plan, body, id) = request_approval("/two/drifts", "d-1").await;
-    let decision = json!({"digest": plan.digest, "reason": "yes"});
-    assert_eq!(
-        bob.post(&format!("/approvals/{id}/approve"), &decision)
-            .await
-            .status,
-        200
-    );
+    let (plan, body, request) = request_approval("/two/drifts", "d-1").await;
+    bob.decide(&request, "approve").await.unwrap();
 
     kazoo.release("-two-drifts").await.unwrap();
     kazoo.wait_for_state("-two-drifts", ObjectState::Idle).await;
-    wait_until_changed(&ann, &id).await;
+    wait_until_changed(&ann, &request).await;
 
     let reply = ann.post_execution(&plan.digest, &body).await;
     assert_ne!(reply.status, 200, "{}", reply.text);
 
-    let (plan, _, id) = request_approval("/two/gone", "g-1").await;
+    let (_, _, request) = request_approval("/two/gone", "g-1").await;
     kazoo.release("-two-gone").await.unwrap();
     kazoo.wait_for_state("-two-gone", ObjectState::Idle).await;
-    wait_until_changed(&bob, &id).await;
+    wait_until_changed(&bob, &request).await;
 
-    let decision = json!({"digest": plan.digest, "reason": "yes"});
-    let reply = bob
-        .post(&format!("/approvals/{id}/approve"), &decision)
-        .await;
-    assert_eq!(reply.problem().code, RefusalCode::Changed);
+    let problem = bob.decide(&request, "approve").await.unwrap_err();
+    assert_eq!(problem.code, RefusalCode::Changed);
 }
 
-async fn wait_until_changed(user: &ApiClient, approval_id: &str) {
-    let is_changed = |approval: &ApprovalBody| approval.id == approval_id && approval.changed;
-    user.wait_for_json("/approvals", |approvals: &Vec<ApprovalBody>| {
-        approvals.iter().any(is_changed)
-    })
-    .await;
+async fn wait_until_changed(user: &ApiClient, request: &Operation) {
+    let url = format!("/clusters/test/plans/{}", request.id);
+    user.wait_for_json(&url, |body: &OperationBody| body.changed)
+        .await;
 }
 
 #[tokio::test]
@@ -510,18 +488,12 @@ async fn restore_can_require_approval() {
     });
     let plan = ann.plan(&restore).await.unwrap();
     let body = confirmation(&plan.confirm.expected, "back");
-    let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
-    let approvals: Vec<ApprovalBody> = eve.get_json("/approvals").await;
-    assert!(!approvals[0].changed, "{approvals:?}");
-
-    let decision = json!({"digest": plan.digest, "reason": "seen"});
-    let reply = eve
-        .post(
-            &format!("/approvals/{}/approve", waiting.approval.id),
-            &decision,
-        )
+    let request = ann.request_approval(&plan.digest, &body).await.operation;
+    let shown: OperationBody = eve
+        .get_json(&format!("/clusters/test/plans/{}", request.id))
         .await;
-    assert_eq!(reply.status, 200, "{}", reply.text);
+    assert!(!shown.changed, "{shown:?}");
+    eve.decide(&request, "approve").await.unwrap();
 
     let restored = ann.execute(&plan.digest, &body).await.unwrap();
     assert_eq!(restored.outcome, Outcome::Done, "{:?}", restored.refusal);
@@ -547,7 +519,7 @@ async fn denial_applies_to_actions_without_path() {
 
     let decision = json!({"digest": "none", "reason": "seen"});
     assert_eq!(
-        eve.post("/approvals/none/approve", &decision)
+        eve.post("/clusters/test/plans/none/approve", &decision)
             .await
             .problem()
             .code,

@@ -36,7 +36,6 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     let target = json!({"type": "release", "path": "/nowhere/x", "czxid": "1", "version": 0});
     let declaration = json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let execute = json!({"reason": "a test", "idempotency_key": "k", "confirm": "x"});
-    let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/nowhere"}});
     let decision = json!({"digest": "x", "reason": ""});
     let [viewer, operator, admin] =
         [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
@@ -70,14 +69,13 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         viewer_get("/api/v1/clusters/{cluster}/history/lock"),
         viewer_get("/api/v1/clusters/{cluster}/stream"),
         viewer_get("/api/v1/clusters/{cluster}/may"),
-        viewer_get("/api/v1/clusters/{cluster}/bulk"),
-        viewer_get("/api/v1/clusters/{cluster}/bulk/{digest}"),
+        viewer_get("/api/v1/clusters/{cluster}/plans"),
+        viewer_get("/api/v1/clusters/{cluster}/plans/{id}"),
         viewer_get("/api/v1/recipes"),
         viewer_get("/api/v1/audit"),
         viewer_get("/api/v1/audit/export"),
         viewer_get("/api/v1/audit/{id}"),
         viewer_get("/api/v1/session"),
-        viewer_get("/api/v1/approvals"),
         viewer_get("/api/v1/sign-ins"),
         viewer_get("/api/v1/openapi.json"),
         viewer_get("/metrics"),
@@ -87,19 +85,11 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         ),
         // An unknown plan is reported before missing permissions.
         (
-            ("POST", "/api/v1/clusters/{cluster}/plans/{digest}/execute"),
-            (viewer, execute.clone()),
+            ("POST", "/api/v1/clusters/{cluster}/plans/{id}/execute"),
+            (viewer, execute),
         ),
         (
-            ("POST", "/api/v1/clusters/{cluster}/bulk"),
-            (operator, bulk),
-        ),
-        (
-            ("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/execute"),
-            (viewer, execute.clone()),
-        ),
-        (
-            ("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/stop"),
+            ("POST", "/api/v1/clusters/{cluster}/plans/{id}/stop"),
             (operator, json!({})),
         ),
         (
@@ -118,10 +108,13 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             (operator, json!({"on": true, "reason": "a test"})),
         ),
         (
-            ("POST", "/api/v1/approvals/{id}/approve"),
+            ("POST", "/api/v1/clusters/{cluster}/plans/{id}/approve"),
             (admin, decision.clone()),
         ),
-        (("POST", "/api/v1/approvals/{id}/reject"), (admin, decision)),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/plans/{id}/reject"),
+            (admin, decision),
+        ),
         (
             ("POST", "/api/v1/session/step-up"),
             (viewer, json!({"password": "wrong password"})),
@@ -149,9 +142,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
 
 /// Fills in the placeholders.
 pub(crate) fn example_url(path: &str) -> String {
-    let path = path
-        .replace("{cluster}", "test")
-        .replace("{digest}", "no-such-digest");
+    let path = path.replace("{cluster}", "test");
     let path = path
         .replace("{id}", "no-such-id")
         .replace("{name}", "no-such-name");
@@ -273,7 +264,7 @@ async fn get_requests_change_nothing() {
             } else {
                 // These support GET too.
                 let supports_get = ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str())
-                    || path.ends_with("/bulk");
+                    || path.ends_with("/plans");
                 status == 405 || supports_get
             };
             assert!(expected && status != 500, "{read_method} {path}: {status}");
@@ -325,19 +316,17 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
 
     for kind in ["requeue", "dead_letter", "delete"] {
         let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
-        let reply = console.post("/clusters/test/bulk", &bulk).await;
+        let reply = console.post("/clusters/test/plans", &bulk).await;
         assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
     }
 
     for digest in digests {
-        for kind in ["plans", "bulk"] {
-            let execute =
-                json!({"reason": "requested by a test", "idempotency_key": "off", "confirm": "3"});
-            let reply = console
-                .post(&format!("/clusters/test/{kind}/{digest}/execute"), &execute)
-                .await;
-            assert_ne!(reply.status, 200, "{kind}: {}", reply.text);
-        }
+        let execute =
+            json!({"reason": "requested by a test", "idempotency_key": "off", "confirm": "3"});
+        let reply = console
+            .post(&format!("/clusters/test/plans/{digest}/execute"), &execute)
+            .await;
+        assert_ne!(reply.status, 200, "{}", reply.text);
     }
 
     for ((method, path), (_, body)) in access_table() {
@@ -376,7 +365,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
     let bulk: Value = fixture
         .console
-        .post("/clusters/test/bulk", &bulk)
+        .post("/clusters/test/plans", &bulk)
         .await
         .json();
     let digests = [

@@ -8,10 +8,11 @@ use harness::{ApiClient, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::{ApprovalBody, ApprovalRequired, AuditAction};
-use zooscope_protocol::bulk::{BulkProgress, BulkState};
+use zooscope_protocol::api::AuditAction;
+use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
@@ -109,7 +110,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/clusters/test/search?q=canary",
         "/clusters/test/search?q=/./",
         "/clusters/test/events",
-        "/approvals",
+        "/clusters/test/plans",
         "/audit",
         "/recipes",
     ];
@@ -661,7 +662,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let part = requeue_all(&bob, "/part/queue").await;
 
     let bulks = async |user: &ApiClient| {
-        let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
+        let bulks = user.operations().await;
         bulks
             .into_iter()
             .map(|bulk| bulk.scope.to_string())
@@ -670,13 +671,14 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
 
     assert_eq!(bulks(&ann).await, ["/part/queue"]);
     assert_eq!(bulks(&bob).await.len(), 2);
-    let url = format!("/clusters/{CLUSTER}/bulk/{hidden}");
+    let url = format!("/clusters/{CLUSTER}/plans/{hidden}");
     assert_eq!(ann.get(&url).await.problem().code, RefusalCode::UnknownPlan);
 
     let stop = ann.post(&format!("{url}/stop"), &json!({})).await;
     assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
-    let url = format!("/clusters/{CLUSTER}/bulk/{part}");
-    let results = async |user: &ApiClient| user.get_json::<Value>(&url).await["results"].clone();
+    let url = format!("/clusters/{CLUSTER}/plans/{part}");
+    let results =
+        async |user: &ApiClient| user.get_json::<Value>(&url).await["progress"]["results"].clone();
     assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
 
     let visible = results(&ann).await;
@@ -690,24 +692,16 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         .await
         .unwrap();
     let reply = bob.post_confirmation(&plan, "ask").await;
-    let id = reply.json::<ApprovalRequired>().approval.id;
-    assert_eq!(
-        bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(),
-        1
-    );
-    assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
+    let request = reply.json::<ApprovalRequired>().approval.operation;
+    assert!(bob.operations().await.contains(&request));
+    assert_eq!(bulks(&eve).await, ["/part/queue"]);
 
-    let decision = json!({"digest": plan.digest, "reason": "seen"});
+    let url = format!("/clusters/{CLUSTER}/plans/{}", request.id);
+    assert_eq!(eve.get(&url).await.problem().code, RefusalCode::UnknownPlan);
+
     for verb in ["approve", "reject"] {
-        let reply = eve
-            .post(&format!("/approvals/{id}/{verb}"), &decision)
-            .await;
-        assert_eq!(
-            reply.problem().code,
-            RefusalCode::NoApproval,
-            "{verb}: {}",
-            reply.text
-        );
+        let problem = eve.decide(&request, verb).await.unwrap_err();
+        assert_eq!(problem.code, RefusalCode::NoApproval, "{verb}");
     }
 
     // A dead letter does not reveal its hidden queue.

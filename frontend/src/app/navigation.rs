@@ -8,7 +8,7 @@ use crate::components::{Icon, dynamic, icon, level_class, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, CurrentUser, Stream, use_view};
+use crate::state::{ClusterState, Operations, Stream, use_view};
 use crate::text;
 
 /// The number beside a link.
@@ -62,7 +62,7 @@ impl Badge {
 pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
-    let user = expect_context::<CurrentUser>();
+    let operations = expect_context::<Operations>();
     let view = use_view(|| View::Overview);
 
     let count = move |read: fn(&Overview) -> Option<Badge>| {
@@ -78,7 +78,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let locks = count(|overview| Some(Badge::count(overview.locks)));
     let queues = count(|overview| Some(Badge::count(overview.queues)));
     let deadlocks = count(|overview| Badge::deadlocks(overview.deadlocks.len()));
-    let requests = Memo::new(move |_| Badge::requests(user.pending_count()));
+    let requests = Memo::new(move |_| Badge::requests(operations.pending_count()));
     let none = count(|_| None);
 
     let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));

@@ -196,7 +196,7 @@ pub(crate) fn ToastList() -> impl IntoView {
         let action = toast.action.map(|(message, action)| {
             let press = move |_| {
                 toasts.dismiss(id);
-                action.run(());
+                action();
             };
             view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{message}</button> }
         });

@@ -1,100 +1,103 @@
-//! Requests for the approval of a second person.
+//! Requests for the approval of a second person, and the approved jobs that are running.
+
+mod decision;
+mod znodes;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::api::{ApprovalBody, ApprovalDecision, ApprovalState};
-use zooscope_protocol::{Action, Node, View};
+use zooscope_protocol::operation::{Operation, OperationPlan, OperationState};
+use zooscope_protocol::{Action, ActionKind};
 
-use crate::browser::throttled;
+use crate::api::StoredPlan;
 use crate::components::{
-    Dynamic, Icon, Submission, age, change_count, countdown, dynamic, empty_state, error_state,
-    identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc,
-    path_text, plan_details, prose, skeleton, when,
+    Icon, age, button, countdown, dynamic, empty_state, error_message, error_state, job_figures,
+    job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text, plan_details, prose,
+    skeleton, when,
 };
 use crate::format::{Level, json_name};
+use crate::pages::approvals::decision::decision_form;
+use crate::pages::approvals::znodes::current_znodes;
 use crate::router::{Page, Route, Router};
-use crate::state::{CurrentUser, Reviews, Toasts, use_cluster_view};
+use crate::state::{Fetch, Operations, Review, Reviews, use_fetch};
 use crate::{api, text};
 
-/// The number of znodes that a card compares with their current state.
-const MAX_ZNODES: usize = 8;
 const OWN_REQUEST: &str = "You cannot approve your own request.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
     ToDecide,
+    Running,
     Requested,
     Decided,
 }
 
 impl Group {
-    const ALL: [(Self, &'static str); 3] = [
+    const ALL: [(Self, &'static str); 4] = [
         (Self::ToDecide, "Waiting for your decision"),
+        (Self::Running, "Running"),
         (Self::Requested, "Your requests"),
         (Self::Decided, "Decided"),
     ];
 
-    fn of(user: CurrentUser, request: &ApprovalBody) -> Self {
-        match request.state {
-            _ if user.is_own_request(request) => Self::Requested,
-            ApprovalState::Waiting => Self::ToDecide,
-            ApprovalState::Approved | ApprovalState::Rejected => Self::Decided,
+    /// `None` if the page does not list the operation.
+    fn of(operations: Operations, operation: &Operation) -> Option<Self> {
+        match operation.state {
+            OperationState::Running => operation.decided_by.as_ref().map(|_| Self::Running),
+            OperationState::Planned | OperationState::Finished => None,
+            _ if operations.is_own(operation) => Some(Self::Requested),
+            OperationState::Waiting => Some(Self::ToDecide),
+            OperationState::Approved | OperationState::Rejected => Some(Self::Decided),
         }
     }
 }
 
+#[derive(Clone, Debug, PartialEq)]
+enum ListState {
+    Loading,
+    Refused(String),
+    Empty,
+    Cards,
+}
+
+/// A request on the page. The stream has its state, and the HTTP API its plan.
+#[derive(Clone, Copy)]
+struct Card {
+    /// As it was when the card appeared.
+    original: StoredValue<Operation>,
+    /// `None` while the card is being removed.
+    current: Memo<Option<Operation>>,
+    state: Memo<Option<OperationState>>,
+    body: Fetch<StoredPlan>,
+    plan: Memo<Option<OperationPlan>>,
+}
+
 #[component]
 pub(crate) fn Approvals() -> impl IntoView {
-    let user = expect_context::<CurrentUser>();
-    let router = expect_context::<Router>();
-    let requests = Memo::new(move |_| user.approvals());
-
-    // Render each card only once, to keep the user's input.
-    let all = move || requests.get().and_then(Result::ok).into_iter().flatten();
-    let ids = move |group: Group| {
-        let is_in_group = move |request: &ApprovalBody| Group::of(user, request) == group;
-        Memo::new(move |_| {
-            all()
-                .filter(is_in_group)
-                .map(|request| request.id)
-                .collect::<Vec<_>>()
-        })
-    };
-
-    let selected_id = Memo::new(move |_| router.query("id"));
-    let request_card = move |id: String| {
-        let own_id = id.clone();
-        let request = Memo::new(move |_| all().find(|request| request.id == own_id));
-        let is_selected = Memo::new(move |_| selected_id.with(|selected_id| *selected_id == id));
-        untrack(|| card(request, is_selected))
-    };
-
-    let list = move |(group, title): (Group, &'static str)| {
-        let ids = ids(group);
-        view! {
-            <section class="section" class:gone=move || ids.with(Vec::is_empty)>
-                <header class="section-head"><h2>{title}</h2></header>
-                {keyed_rows(move || ids.get(), move |id, _| request_card(id))}
-            </section>
-        }
-    };
+    let operations = expect_context::<Operations>();
 
     // Redraw the list only when its state changes, not for each request.
-    let is_empty = Memo::new(move |_| match requests.get()? {
-        Ok(requests) => Some(Ok(requests.is_empty())),
-        Err(error) => Some(Err(error.message())),
+    let state = Memo::new(move |_| {
+        let is_listed = |operation: &Operation| Group::of(operations, operation).is_some();
+
+        match &*operations.all.read() {
+            None => operations
+                .refusal()
+                .map_or(ListState::Loading, ListState::Refused),
+            Some(all) if all.iter().any(is_listed) => ListState::Cards,
+            Some(_) => ListState::Empty,
+        }
     });
 
-    let body = move || match is_empty.get() {
-        None => skeleton(4),
-        Some(Err(error)) => error_state("Could not load the requests", error),
-        Some(Ok(true)) => empty_state(
+    let body = move || match state.get() {
+        ListState::Loading => skeleton(4),
+        ListState::Refused(reason) => error_state("Could not load the requests", reason),
+        ListState::Empty => empty_state(
             Icon::APPROVE,
             "No pending approvals",
             text::NO_APPROVALS_BODY,
         ),
-        Some(Ok(false)) => Group::ALL.map(list).into_any(),
+        ListState::Cards => Group::ALL
+            .map(|(group, title)| section(operations, group, title))
+            .into_any(),
     };
 
     view! {
@@ -105,320 +108,259 @@ pub(crate) fn Approvals() -> impl IntoView {
     }
 }
 
-/// `None` if the request has expired. `chosen` is whether the URL selects it.
-fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyView> {
-    // Only the state of a request changes.
-    let original = request.get_untracked()?;
-    let card = NodeRef::<leptos::html::Article>::new();
-    Effect::new(move || {
-        if let Some(card) = card.get()
-            && chosen.get()
-        {
-            card.scroll_into_view();
-        }
+fn section(operations: Operations, group: Group, title: &'static str) -> AnyView {
+    let ids = Memo::new(move |_| {
+        let members =
+            operations.matching(&|operation| Group::of(operations, operation) == Some(group));
+        members
+            .into_iter()
+            .map(|member| member.id)
+            .collect::<Vec<_>>()
     });
 
-    let state = move || {
-        request
-            .read()
-            .as_ref()
-            .map_or(ApprovalState::Waiting, |request| request.state)
-    };
+    // Each card is rendered only once, to keep the user's input.
+    let card = move |id, _| untrack(|| Card::new(operations, id).map(Card::view));
 
-    let action = original.plan.action.kind();
-    let scope = original.plan.scope.to_string();
-    let page = match &original.plan.action {
-        Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(scope.clone()),
-        Action::Evict(owner) => Page::Session(owner.session.to_string()),
-        Action::Requeue(_)
-        | Action::GiveBack(_)
-        | Action::DeadLetter(_)
-        | Action::Replay(_)
-        | Action::Put(_) => Page::Queue(scope.clone()),
-        // The scope of a deleted item is its queue.
-        Action::Delete(target) if target.path != original.plan.scope => Page::Queue(scope.clone()),
-        Action::Delete(_)
-        | Action::DeleteTree(_)
-        | Action::Create(_)
-        | Action::SetData(_)
-        | Action::SetAcl(_)
-        | Action::Batch(_)
-        | Action::Restore(_) => Page::Tree(Some(scope.clone())),
-    };
-    let href = Route::new(&original.cluster, page).href();
-    let requested_at = original.requested_at;
-    let expires = original.expires;
-    let path = path_text(&scope);
-    let card = view! {
-        <article
-            class="request"
-            class:chosen=chosen
-            node_ref=card
-            data-testid="approval"
-            data-id=original.id.clone()
-            data-state=move || json_name(&state())
-            aria-label=format!("{}: {scope}", text::request_title(action))
-        >
-            <header class="request-head">
-                <h3>{text::request_title(action)}</h3>
-                <a class="mono link" href=href>{path}</a>
-                <span class="chip">{original.cluster.clone()}</span>
-                <span class="spacer"></span>
-                {dynamic(move || state_chip(state()))}
-            </header>
-            <dl class="facts">
-                <dt>"Requested by"</dt>
-                <dd>
-                    <span class="strong">{original.requested_by.clone()}</span> " "
-                    <span class="soft" title=local_and_utc(requested_at)>{age(requested_at)} " ago"</span>
-                    <span class="soft request-end">"expires in " {countdown(expires)}</span>
-                </dd>
-                <dt>"Reason"</dt>
-                <dd>{original.reason.clone()}</dd>
-                {original.ticket.clone().map(|ticket| view! { <dt>"Ticket"</dt><dd class="mono">{ticket}</dd> })}
-            </dl>
-            {current_state(&original, request)}
-            <div class="request-plan">{plan_details(&original.plan)}</div>
-            {dynamic(move || request.read().as_ref().and_then(decision_text))}
-            {actions(&original, request)}
-        </article>
-    };
-    Some(card.into_any())
-}
-
-fn state_chip(state: ApprovalState) -> impl IntoView {
-    let level = match state {
-        ApprovalState::Waiting => Level::Info,
-        ApprovalState::Approved => Level::Ok,
-        ApprovalState::Rejected => Level::Warn,
-    };
-    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {json_name(&state)}</span> }
-}
-
-fn decision_text(request: &ApprovalBody) -> Option<impl IntoView + use<>> {
-    text::decision(request)
-        .map(|text| view! { <p class="request-decision" data-testid="approval-decision">{prose(&text)}</p> })
-}
-
-/// Compares each znode with its state at the time of the request.
-fn current_state(
-    original: &ApprovalBody,
-    request: Memo<Option<ApprovalBody>>,
-) -> impl IntoView + use<> {
-    let user = expect_context::<CurrentUser>();
-    let refresh = throttled(move || spawn_local(user.refresh_approvals()));
-    let znodes = &original.plan.identities;
-    let tables = znodes
-        .iter()
-        .take(MAX_ZNODES)
-        .map(|identity| znode_comparison(&original.cluster, identity, refresh))
-        .collect_view();
-
-    // The server checks the others.
-    let rest = u32::try_from(znodes.len().saturating_sub(MAX_ZNODES)).unwrap_or(u32::MAX);
-    let rest = (rest > 0).then(|| view! { <p class="quiet">{text::and_more(rest)}</p> });
-
-    let changed = Memo::new(move |_| {
-        request
-            .read()
-            .as_ref()
-            .is_some_and(|request| request.changed)
-    });
-
-    let summary = move || {
-        let (level, text) = if changed.get() {
-            (Level::Warn, text::CHANGED_SINCE_REQUEST)
-        } else {
-            (Level::Ok, "Unchanged since the request")
-        };
-
-        view! {
-            <p class=format!("request-now {}", level_class(level)) data-testid="approval-now" data-changed=changed.get().to_string()>
-                {level_mark(level)} <span>{text}</span>
-            </p>
-        }
-    };
-    view! { <section class="request-znodes" aria-live="polite">{tables} {rest} {dynamic(summary)}</section> }
-}
-
-fn znode_comparison(
-    cluster: &str,
-    original: &ExpectedZnode,
-    on_change: impl Fn() + Copy + 'static,
-) -> Dynamic {
-    let cluster = cluster.to_owned();
-    let path = original.path.clone();
-    let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
-
-    let stat = Memo::new(move |_| {
-        view.read(|node: &Option<Box<Node>>| {
-            node.as_ref().map(|node| (node.stat, node.path.clone()))
-        })
-    });
-
-    let changes = change_count(move || stat.with(|_| ()));
-    Effect::new(move || {
-        // The first change is the initial content.
-        if changes.get() > 1 {
-            on_change();
-        }
-    });
-
-    let before = original.clone();
-    let table = move || {
-        let now = stat.get().flatten().map(|(stat, path)| ExpectedZnode {
-            path,
-            czxid: stat.czxid,
-            version: stat.version,
-            session: stat.owner(),
-            created: stat.ctime,
-            // The version identifies the data.
-            identity: None,
-        });
-
-        let gone = stat.get() == Some(None);
-        let seen = ExpectedZnode {
-            identity: None,
-            ..before.clone()
-        };
-
-        view! {
-            {identity_table(&seen, now.as_ref(), "When requested")}
-            {gone.then(|| view! { <p class="request-now warn">{level_mark(Level::Warn)} <span>"This znode was deleted."</span></p> })}
-        }
-    };
-    dynamic(table)
-}
-
-fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyView {
-    let user = expect_context::<CurrentUser>();
-    let reviews = expect_context::<Reviews>();
-
-    let has_state = move |state| {
-        request
-            .read()
-            .as_ref()
-            .is_some_and(|request| request.state == state)
-    };
-
-    if !user.is_own_request(original) {
-        let original = original.clone();
-        let is_waiting = move || has_state(ApprovalState::Waiting);
-        return when(is_waiting, move || decision_form(&original, request)).into_any();
-    }
-
-    let label = move || {
-        if has_state(ApprovalState::Approved) {
-            "Review and execute…"
-        } else {
-            "Review…"
-        }
-    };
-
-    let resumed = original.clone();
     view! {
-        <div class="sheet-actions">
-            <button type="button" class="button" data-testid="approval-open" on:click=move |_| reviews.resume(&resumed)>
-                {dynamic(label)}
-            </button>
-            <span class="action" title=OWN_REQUEST>
-                <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
-                    "Approve"
-                </button>
-            </span>
-            <span class="soft">{OWN_REQUEST}</span>
-        </div>
+        <section class="section" class:gone=move || ids.with(Vec::is_empty)>
+            <header class="section-head"><h2>{title}</h2></header>
+            {keyed_rows(move || ids.get(), card)}
+        </section>
     }
     .into_any()
 }
 
-fn decision_form(
-    target: &ApprovalBody,
-    request: Memo<Option<ApprovalBody>>,
-) -> impl IntoView + use<> {
-    let user = expect_context::<CurrentUser>();
-    let toasts = expect_context::<Toasts>();
-    let reason = RwSignal::new(String::new());
-    let submission = Submission::default();
-    let target = StoredValue::new((target.id.clone(), target.plan.digest.clone()));
+impl Card {
+    fn new(operations: Operations, id: String) -> Option<Self> {
+        let original = operations.get(&id)?;
+        let key = (original.cluster.clone(), id.clone());
+        let current = Memo::new(move |_| operations.get(&id));
 
-    let not_approver = move || {
-        let approver = user.with(|session| session.approver).unwrap_or(false);
-        (!approver).then_some("Only administrators and approvers can decide.")
-    };
+        let body = use_fetch(
+            move || Some(key.clone()),
+            |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
+        );
 
-    let approve_disabled_reason = move || {
-        let changed = request
-            .read()
-            .as_ref()
-            .is_some_and(|request| request.changed);
-        not_approver().or(changed.then_some(text::CHANGED_SINCE_REQUEST))
-    };
+        Some(Self {
+            original: StoredValue::new(original),
+            current,
+            state: Memo::new(move |_| current.read().as_ref().map(|request| request.state)),
+            body,
+            plan: Memo::new(move |_| body.last_value(|body| body.plan.clone())),
+        })
+    }
 
-    let reject_disabled_reason = move || {
-        not_approver()
-            .or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
-    };
+    /// Whether the action would have another plan by now. Reactive.
+    fn has_changed(self) -> bool {
+        self.body.last_value(|body| body.changed).unwrap_or(false)
+    }
 
-    let send = move |approve: bool| {
-        let (id, digest) = target.get_value();
-        let body = ApprovalDecision {
-            digest,
-            reason: reason.get_untracked().trim().to_owned(),
+    fn view(self) -> AnyView {
+        let request = self.original.get_value();
+        let router = expect_context::<Router>();
+
+        let id = request.id.clone();
+        let is_chosen = Memo::new(move |_| router.query("id") == id);
+        let element = NodeRef::<leptos::html::Article>::new();
+        Effect::new(move || {
+            if let Some(element) = element.get()
+                && is_chosen.get()
+            {
+                element.scroll_into_view();
+            }
+        });
+
+        let kind = request.kind;
+        let title = move || match &*self.plan.read() {
+            Some(OperationPlan::Job(plan)) => text::bulk_title(&plan.action),
+            _ => text::request_title(kind),
         };
 
-        submission.send(async move {
-            let response = api::decide(&id, approve, &body).await;
-            let decided = response.inspect_err(|_| spawn_local(user.refresh_approvals()))?;
-            toasts.show_success(text::decided_toast(&decided));
-            user.update_approval(decided);
-            Ok(())
-        });
-    };
+        let scope = request.scope.to_string();
+        let href = move || {
+            let request = self.original.read_value();
+            Route::new(
+                &request.cluster,
+                page_of(&request, self.plan.read().as_ref()),
+            )
+            .href()
+        };
 
-    let button = move |approve: bool, disabled_reason: Signal<Option<&'static str>>| {
-        let (class, testid, label) = match approve {
-            true => ("button solid", "approval-approve", "Approve"),
-            false => ("button", "approval-reject", "Reject"),
+        let decision = Memo::new(move |_| self.current.read().as_ref().and_then(text::decision));
+        let decision = move || {
+            let decision = decision.get()?;
+            Some(
+                view! { <p class="request-decision" data-testid="approval-decision">{prose(&decision)}</p> },
+            )
         };
 
         view! {
-            <span class="action" title=disabled_reason>
-                <button
-                    type="button"
-                    class=class
-                    data-testid=testid
-                    prop:disabled=move || disabled_reason.get().is_some() || submission.is_running.get()
-                    aria-description=disabled_reason
-                    on:click=move |_| send(approve)
-                >
-                    {label}
-                </button>
-            </span>
+            <article
+                class="request"
+                class:chosen=is_chosen
+                node_ref=element
+                data-testid="approval"
+                data-id=request.id.clone()
+                data-state=move || self.state.get().map(|state| json_name(&state))
+                aria-label=format!("{}: {scope}", request.requested_by)
+            >
+                <header class="request-head">
+                    <h3>{dynamic(title)}</h3>
+                    <a class="mono link" href=href>{path_text(&scope)}</a>
+                    <span class="chip">{request.cluster.clone()}</span>
+                    <span class="spacer"></span>
+                    {dynamic(move || self.state.get().map(state_chip))}
+                </header>
+                {request_facts(&request)}
+                {dynamic(move || self.plan_view())}
+                {dynamic(decision)}
+                {self.actions()}
+            </article>
         }
-    };
+        .into_any()
+    }
+
+    /// Reactive.
+    fn plan_view(self) -> AnyView {
+        match &*self.plan.read() {
+            Some(OperationPlan::Action(plan)) => untrack(|| {
+                view! {
+                    {current_znodes(self, &plan.identities)}
+                    <div class="request-plan">{plan_details(plan)}</div>
+                }
+                .into_any()
+            }),
+            Some(OperationPlan::Job(plan)) => {
+                view! { <div class="request-plan">{job_plan(plan)}</div> }.into_any()
+            }
+            None => match self.body.error() {
+                Some(error) => view! {
+                    <div role="alert">{error_message(&error.message())}</div>
+                    <div class="sheet-actions">{button("approval-retry", "Retry", move || self.body.refetch())}</div>
+                }
+                .into_any(),
+                None => skeleton(3),
+            },
+        }
+    }
+
+    fn actions(self) -> AnyView {
+        let reviews = expect_context::<Reviews>();
+        let request = self.original.get_value();
+
+        if request.state == OperationState::Running {
+            let progress = Memo::new(move |_| self.current.read().as_ref()?.progress.clone());
+            let show = move || reviews.open.set(Some(Review::of_job(&request)));
+
+            return view! {
+                <section class="bulk-progress">{job_figures(progress)}</section>
+                <div class="sheet-actions">{button("approval-open", "Show job…", show)}</div>
+            }
+            .into_any();
+        }
+
+        // Nobody decides or executes a request without having seen its plan.
+        let has_plan = move || self.plan.with(Option::is_some);
+        if expect_context::<Operations>().is_own(&request) {
+            return when(has_plan, move || self.own_actions(reviews)).into_any();
+        }
+
+        let can_decide = move || has_plan() && self.state.get() == Some(OperationState::Waiting);
+        when(can_decide, move || decision_form(self)).into_any()
+    }
+
+    fn own_actions(self, reviews: Reviews) -> AnyView {
+        let label = move || match self.state.get() {
+            Some(OperationState::Approved) => "Review and execute…",
+            _ => "Review…",
+        };
+
+        let resume = move |_| {
+            let request = self.original.read_value();
+            let plan = self.plan.get_untracked();
+            reviews
+                .open
+                .set(plan.map(|plan| Review::of_request(&request, &plan)));
+        };
+
+        view! {
+            <div class="sheet-actions">
+                <button type="button" class="button" data-testid="approval-open" on:click=resume>{dynamic(label)}</button>
+                <span class="action" title=OWN_REQUEST>
+                    <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
+                        "Approve"
+                    </button>
+                </span>
+                <span class="soft">{OWN_REQUEST}</span>
+            </div>
+        }
+        .into_any()
+    }
+}
+
+/// The page that shows the scope of a request.
+fn page_of(request: &Operation, plan: Option<&OperationPlan>) -> Page {
+    let scope = request.scope.to_string();
+    let plan = plan.and_then(OperationPlan::as_action);
+
+    match (request.kind, plan.map(|plan| &plan.action)) {
+        (_, Some(Action::Evict(owner))) => Page::Session(owner.session.to_string()),
+        // The scope of a deleted item is its queue.
+        (_, Some(Action::Delete(target))) if target.path != request.scope => Page::Queue(scope),
+        (ActionKind::Release | ActionKind::Revoke | ActionKind::Cure | ActionKind::Evict, _) => {
+            Page::Lock(scope)
+        }
+        (
+            ActionKind::Requeue
+            | ActionKind::GiveBack
+            | ActionKind::DeadLetter
+            | ActionKind::Replay
+            | ActionKind::Put,
+            _,
+        ) => Page::Queue(scope),
+        (
+            ActionKind::Delete
+            | ActionKind::DeleteTree
+            | ActionKind::Create
+            | ActionKind::SetData
+            | ActionKind::SetAcl
+            | ActionKind::Batch
+            | ActionKind::Restore,
+            _,
+        ) => Page::Tree(Some(scope)),
+    }
+}
+
+fn request_facts(request: &Operation) -> AnyView {
+    let requested_at = request.requested_at;
+    let expires = request.expires;
+
+    let expiry = request.is_request().then(
+        || view! { <span class="soft request-end">"expires in " {countdown(expires)}</span> },
+    );
 
     view! {
-        <form
-            class="sheet-form request-form"
-            on:submit=move |event: web_sys::SubmitEvent| event.prevent_default()
-        >
-            <label>
-                <span>"Reason, for the requester and the audit log"</span>
-                <textarea
-                    rows="2"
-                    maxlength="500"
-                    placeholder="Required to reject"
-                    data-testid="approval-why"
-                    bind:value=reason
-                ></textarea>
-            </label>
-            <div role="alert">{submission.error_view()}</div>
-            <div class="sheet-actions">
-                {button(true, Signal::derive(approve_disabled_reason))}
-                {button(false, Signal::derive(reject_disabled_reason))}
-                <span class="soft" aria-live="polite">{dynamic(approve_disabled_reason)}</span>
-            </div>
-        </form>
+        <dl class="facts">
+            <dt>"Requested by"</dt>
+            <dd>
+                <span class="strong">{request.requested_by.clone()}</span> " "
+                <span class="soft" title=local_and_utc(requested_at)>{age(requested_at)} " ago"</span>
+                {expiry}
+            </dd>
+            <dt>"Reason"</dt>
+            <dd>{request.reason.clone()}</dd>
+            {request.ticket.clone().map(|ticket| view! { <dt>"Ticket"</dt><dd class="mono">{ticket}</dd> })}
+        </dl>
     }
+    .into_any()
+}
+
+fn state_chip(state: OperationState) -> impl IntoView {
+    let level = match state {
+        OperationState::Approved => Level::Ok,
+        OperationState::Rejected => Level::Warn,
+        _ => Level::Info,
+    };
+
+    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {json_name(&state)}</span> }
 }

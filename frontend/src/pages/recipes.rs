@@ -1,5 +1,7 @@
 //! Known and declared recipes, and a form to declare more.
 
+use std::sync::Arc;
+
 use leptos::prelude::*;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
@@ -174,7 +176,7 @@ fn remove_recipe(
         let name = declaration.name.clone();
         api::remove_recipe(&name).await?;
 
-        let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, recipes));
+        let undo = Arc::new(move || undo_remove(declaration.clone(), toasts, recipes));
         let message = format!("Removed declared.{name}.");
         toasts.show(Level::Ok, message, Some(("Undo", undo)));
 

@@ -1,24 +1,34 @@
-//! Actions from their first plan to their result.
+//! Single actions and bulk jobs, from their first plan to their result.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
-use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody, Problem};
+use zooscope_protocol::api::{ExecuteRequest, Problem};
+use zooscope_protocol::bulk::BulkRequest;
+use zooscope_protocol::operation::{Operation, OperationPlan, OperationPlanBody, PlanRequest};
 use zooscope_protocol::{
-    Action, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath,
+    Action, ActionKind, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath,
 };
 
-use crate::api::{ApiError, ExecuteResponse};
+use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
 use crate::format::Level;
 use crate::router::Router;
-use crate::state::{CurrentUser, Stream, Toasts};
+use crate::state::{Stream, Toasts};
 use crate::{api, text};
 
+/// The content of the review dialog.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Review {
+pub(crate) enum Review {
+    Action(ActionReview),
+    Job(JobReview),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ActionReview {
     pub(crate) cluster: String,
     pub(crate) action: Action,
     /// The lock or queue.
@@ -27,7 +37,117 @@ pub(crate) struct Review {
     pub(crate) seen: Option<ExpectedZnode>,
 }
 
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct JobReview {
+    pub(crate) cluster: String,
+    pub(crate) kind: ActionKind,
+    /// The queue or subtree.
+    pub(crate) scope: ZnodePath,
+    pub(crate) source: JobSource,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum JobSource {
+    New(BulkRequest),
+    /// The ID of a request for approval. A new plan might select other items, which nobody has approved.
+    Requested(String),
+    /// The ID of a job that is running or has ended.
+    Started(String),
+}
+
 impl Review {
+    pub(crate) fn new_job(cluster: String, scope: ZnodePath, request: BulkRequest) -> Self {
+        Self::Job(JobReview {
+            cluster,
+            kind: request.action.kind(),
+            scope,
+            source: JobSource::New(request),
+        })
+    }
+
+    pub(crate) fn of_job(job: &Operation) -> Self {
+        let id = job.id.clone();
+        let source = if job.is_request() {
+            JobSource::Requested(id)
+        } else {
+            JobSource::Started(id)
+        };
+
+        Self::Job(JobReview {
+            cluster: job.cluster.clone(),
+            kind: job.kind,
+            scope: job.scope.clone(),
+            source,
+        })
+    }
+
+    /// Continues the review after a request for approval.
+    pub(crate) fn of_request(request: &Operation, plan: &OperationPlan) -> Self {
+        let OperationPlan::Action(plan) = plan else {
+            return Self::of_job(request);
+        };
+
+        let target = plan.action.path();
+        let mut identities = plan.identities.iter();
+        let same = identities.find(|identity| Some(&identity.path) == target);
+        let seen = plan.action.target().and(same.or(plan.identities.first()));
+
+        Self::Action(ActionReview {
+            cluster: request.cluster.clone(),
+            scope: plan.scope.clone(),
+            action: plan.action.clone(),
+            seen: seen.cloned(),
+        })
+    }
+
+    pub(crate) fn cluster(&self) -> &str {
+        match self {
+            Self::Action(review) => &review.cluster,
+            Self::Job(review) => &review.cluster,
+        }
+    }
+
+    pub(crate) fn kind(&self) -> ActionKind {
+        match self {
+            Self::Action(review) => review.action.kind(),
+            Self::Job(review) => review.kind,
+        }
+    }
+
+    /// The title of the dialog, and the path or session that completes it.
+    pub(crate) fn heading(&self) -> (&'static str, String) {
+        match self {
+            Self::Action(review) => (text::review_title(self.kind()).0, review.title()),
+            Self::Job(review) => {
+                let title = match &review.source {
+                    JobSource::New(request) => text::bulk_title(&request.action),
+                    JobSource::Requested(_) | JobSource::Started(_) => text::job_title(review.kind),
+                };
+                (title, review.scope.to_string())
+            }
+        }
+    }
+
+    async fn load_plan(self) -> Result<OperationPlanBody, ApiError> {
+        let cluster = self.cluster().to_owned();
+        let request = match self {
+            Self::Action(review) => PlanRequest::Action(review.action),
+            Self::Job(review) => match review.source {
+                JobSource::New(request) => PlanRequest::Job(request),
+                JobSource::Requested(id) | JobSource::Started(id) => {
+                    let StoredPlan {
+                        plan, requirements, ..
+                    } = api::stored_plan(&cluster, &id).await?;
+                    return Ok(OperationPlanBody { plan, requirements });
+                }
+            },
+        };
+
+        api::plan(&cluster, &request).await
+    }
+}
+
+impl ActionReview {
     /// The state of the target when the plan was made.
     pub(crate) fn current_identity<'a>(&self, plan: &'a Plan) -> Option<&'a ExpectedZnode> {
         let seen = self.seen.as_ref()?;
@@ -79,24 +199,37 @@ impl Review {
 #[expect(clippy::large_enum_variant, reason = "only the open dialog has one")]
 pub(crate) enum Stage {
     Planning,
-    Ready(PlanBody),
-    /// The current plan differs from the one the user has read.
-    Changed(PlanBody, Result<PlanBody, ApiError>),
-    /// The target was deleted.
-    Gone(PlanBody),
+    Ready(OperationPlanBody),
+    /// The current plan of an action differs from the one the user has read.
+    Changed(OperationPlanBody, Result<OperationPlanBody, ApiError>),
+    /// The target of an action was deleted.
+    Gone(OperationPlanBody),
     Refused(ApiError),
-    Working(PlanBody),
+    Working(OperationPlanBody),
+    /// A single action has ended.
     Finished(ExecutionResult),
+    /// The job with this ID has started. The stream has its progress.
+    Started(String),
     /// The response was lost.
-    ResultUnknown(PlanBody, ApiError),
+    ResultUnknown(OperationPlanBody, ApiError),
     /// Refused because of the input or the user, not because of the plan.
-    NotExecuted(PlanBody, ApiError),
+    NotExecuted(OperationPlanBody, ApiError),
     /// Executed after a successful step-up.
-    StepUpRequired(PlanBody),
+    StepUpRequired(OperationPlanBody),
 }
 
 impl Stage {
-    pub(crate) fn plan(&self) -> Option<&PlanBody> {
+    pub(crate) fn first(review: &Review) -> Self {
+        match review {
+            Review::Job(JobReview {
+                source: JobSource::Started(id),
+                ..
+            }) => Self::Started(id.clone()),
+            _ => Self::Planning,
+        }
+    }
+
+    pub(crate) fn plan(&self) -> Option<&OperationPlanBody> {
         match self {
             Self::Ready(plan)
             | Self::Working(plan)
@@ -105,43 +238,42 @@ impl Stage {
             | Self::ResultUnknown(plan, _)
             | Self::NotExecuted(plan, _)
             | Self::StepUpRequired(plan) => Some(plan),
-            Self::Planning | Self::Refused(_) | Self::Finished(_) => None,
+            Self::Planning | Self::Refused(_) | Self::Finished(_) | Self::Started(_) => None,
+        }
+    }
+
+    /// `None` if the new plan, or the failure to get one, changes nothing.
+    fn after_planning(&self, response: Result<OperationPlanBody, ApiError>) -> Option<Self> {
+        let shown = match self {
+            Self::Planning => return Some(response.map_or_else(Self::Refused, Self::Ready)),
+            Self::Ready(shown) | Self::Changed(shown, _) => shown,
+            _ => return None,
+        };
+
+        match response {
+            Ok(new) if new.plan.digest() == shown.plan.digest() => Some(Self::Ready(new)),
+            // Connection problems say nothing about the plan.
+            Err(error) if error.is_connection_problem() => None,
+            response => Some(Self::Changed(shown.clone(), response)),
         }
     }
 }
 
 pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Review>) {
-    let Some(Review {
-        cluster, action, ..
-    }) = review.try_get_value()
-    else {
+    let Some(review) = review.try_get_value() else {
         return;
     };
 
-    let response = api::plan(&cluster, &action).await;
-    // The dialog may be closed or in another state now.
-    let _ = stage.try_update(|stage| {
-        let next = match (&*stage, response) {
-            (Stage::Planning, Ok(plan)) => Stage::Ready(plan),
-            (Stage::Planning, Err(error)) => Stage::Refused(error),
-            (Stage::Ready(shown) | Stage::Changed(shown, _), Ok(plan))
-                if shown.plan.digest == plan.plan.digest =>
-            {
-                Stage::Ready(plan)
-            }
-            // Connection problems say nothing about the plan.
-            (Stage::Ready(_) | Stage::Changed(..), Err(error)) if error.is_connection_problem() => {
-                return;
-            }
-            (Stage::Ready(shown) | Stage::Changed(shown, _), response) => {
-                Stage::Changed(shown.clone(), response)
-            }
-            _ => return,
-        };
-        if *stage != next {
-            *stage = next;
-        }
+    let response = review.load_plan().await;
+
+    // The dialog may be closed or in another stage now.
+    let next = stage.try_with_untracked(|stage| {
+        let next = stage.after_planning(response);
+        next.filter(|next| next != stage)
     });
+    if let Some(next) = next.flatten() {
+        stage.set(next);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,95 +286,70 @@ enum Progress {
 #[derive(Clone, Copy)]
 pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
-    /// By cluster and target.
+    /// The ID of the job whose progress the dialog shows.
+    pub(crate) shown_job: RwSignal<Option<String>>,
+    /// Of single actions, by cluster and target.
     progress: RwSignal<HashMap<(String, ZnodePath), Progress>>,
     router: Router,
     toasts: Toasts,
-    user: CurrentUser,
 }
 
 impl Reviews {
-    pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts, user: CurrentUser) -> Self {
-        let reviews = Self {
-            open: RwSignal::new(None),
-            progress: RwSignal::default(),
-            router,
-            toasts,
-            user,
-        };
+    pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts) -> Self {
+        let progress = RwSignal::<HashMap<(String, ZnodePath), Progress>>::default();
 
-        // Clear the progress when the mirror shows the change.
-        Effect::new(move || {
-            let is_visible = |cluster: &str, progress: &Progress| match progress {
+        let is_mirrored =
+            move |(cluster, _): &(String, ZnodePath), progress: &Progress| match progress {
                 Progress::WaitingForMirror(revision) => stream.revision(cluster) >= *revision,
                 Progress::Sent => false,
             };
 
-            let all = reviews.progress;
-            if all
-                .read()
-                .iter()
-                .any(|((cluster, _), progress)| is_visible(cluster, progress))
-            {
-                all.write()
-                    .retain(|(cluster, _), progress| !is_visible(cluster, progress));
+        Effect::new(move || {
+            if progress.with(|all| all.iter().any(|(key, state)| is_mirrored(key, state))) {
+                progress
+                    .write()
+                    .retain(|key, state| !is_mirrored(key, state));
             }
         });
 
-        reviews
+        Self {
+            open: RwSignal::new(None),
+            shown_job: RwSignal::new(None),
+            progress,
+            router,
+            toasts,
+        }
     }
 
     /// Opens the review dialog for an action on the current cluster.
     pub(crate) fn start(self, scope: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
-        let Some(route) = self.router.route_untracked() else {
-            return;
-        };
-
-        self.open.set(Some(Review {
-            cluster: route.cluster,
-            action,
-            scope,
-            seen,
-        }));
+        self.open.set(self.action_review(scope, action, seen));
     }
 
     /// Like [`Self::start`], but waits until the current dialog has closed.
     pub(crate) fn start_next(self, scope: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
-        let Some(route) = self.router.route_untracked() else {
-            return;
-        };
+        if let Some(review) = self.action_review(scope, action, seen) {
+            self.open_next(review);
+        }
+    }
 
-        let review = Review {
-            cluster: route.cluster,
-            action,
-            scope,
-            seen,
-        };
+    /// Waits until the current dialog has closed.
+    pub(crate) fn open_next(self, review: Review) {
         after_dialog_closes(move || self.open.set(Some(review)));
     }
 
-    /// Reopens the review of an approval request.
-    pub(crate) fn resume(self, request: &ApprovalBody) {
-        let plan = &request.plan;
-        let target = plan.action.path();
-        let seen = plan
-            .identities
-            .iter()
-            .find(|identity| Some(&identity.path) == target);
-        let seen = plan
-            .action
-            .target()
-            .and(seen.or(plan.identities.first()))
-            .cloned();
-
-        let cluster = request.cluster.clone();
-        let scope = plan.scope.clone();
-        self.open.set(Some(Review {
-            cluster,
+    fn action_review(
+        self,
+        scope: ZnodePath,
+        action: Action,
+        seen: Option<ExpectedZnode>,
+    ) -> Option<Review> {
+        Some(Review::Action(ActionReview {
+            cluster: self.router.route_untracked()?.cluster,
+            action,
             scope,
-            action: plan.action.clone(),
             seen,
-        }));
+        }))
     }
 
     /// Executes the plan of `stage`. Shows the result in a toast if the dialog was closed.
@@ -253,74 +360,90 @@ impl Reviews {
 
         let is_retry = matches!(*stage.read_untracked(), Stage::ResultUnknown(..));
         stage.set(Stage::Working(plan.clone()));
-        let key = (review.cluster.clone(), review.target_path().clone());
-        self.progress.write().insert(key.clone(), Progress::Sent);
+        self.set_progress(&review, Some(Progress::Sent));
 
         spawn_local(async move {
-            let next = match api::execute(&review.cluster, &plan.plan.digest, &request).await {
-                Ok(ExecuteResponse::AwaitsApproval(approval)) => {
-                    self.user.update_approval(*approval);
-                    Stage::Ready(plan)
-                }
-                Ok(ExecuteResponse::Executed(result)) => Stage::Finished(result),
+            let next = match api::execute(review.cluster(), &plan.plan, &request).await {
+                Ok(Execution::Finished(result)) => Stage::Finished(result),
+                Ok(Execution::Started(id)) => Stage::Started(id),
+                // The stream brings the request for approval.
+                Ok(Execution::AwaitsApproval) => Stage::Ready(plan),
                 Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
 
-            if let Stage::Finished(ExecutionResult {
-                outcome: Outcome::Done,
-                revision,
-                ..
-            }) = next
-            {
-                self.progress
-                    .write()
-                    .insert(key, Progress::WaitingForMirror(revision));
-            } else {
-                self.progress.write().remove(&key);
-            }
+            let progress = match &next {
+                Stage::Finished(result) if result.outcome == Outcome::Done => {
+                    Some(Progress::WaitingForMirror(result.revision))
+                }
+                _ => None,
+            };
+            self.set_progress(&review, progress);
 
             if let Some(unseen) = stage.try_set(next) {
-                self.show_toast(&review, unseen);
+                self.show_toast(review, unseen);
             }
         });
     }
 
-    fn show_toast(self, review: &Review, stage: Stage) {
-        let action = review.action.kind();
-        let target = review.target_name();
+    fn set_progress(self, review: &Review, progress: Option<Progress>) {
+        let Review::Action(review) = review else {
+            return;
+        };
+
+        let key = (review.cluster.clone(), review.target_path().clone());
+        match progress {
+            Some(progress) => self.progress.write().insert(key, progress),
+            None => self.progress.write().remove(&key),
+        };
+    }
+
+    fn show_toast(self, review: Review, stage: Stage) {
+        let (heading, path) = review.heading();
         let unchanged = "Nothing was changed";
         let unknown = "Result unknown";
-        let (title, body) = match stage {
-            Stage::Finished(ExecutionResult {
-                outcome, refusal, ..
-            }) => match outcome {
+
+        let (title, body) = match (review, stage) {
+            (Review::Job(job), Stage::Started(id)) => {
+                let source = JobSource::Started(id);
+                let review = Review::Job(JobReview { source, ..job });
+                self.toast_with_review(Level::Info, format!("{heading} {path}: Started"), review);
+                return;
+            }
+            (Review::Action(review), Stage::Finished(result)) => match result.outcome {
                 Outcome::Done => {
-                    return self
-                        .toasts
-                        .show_success(text::result_message(action, &target));
+                    let message = text::result_message(review.action.kind(), &review.target_name());
+                    return self.toasts.show_success(message);
                 }
-                Outcome::Refused => (
-                    unchanged,
-                    refusal
-                        .map(|refusal| refusal.to_string())
-                        .unwrap_or_default(),
-                ),
+                Outcome::Refused => {
+                    let reason = result.refusal.map(|refusal| refusal.to_string());
+                    (unchanged, reason.unwrap_or_default())
+                }
                 Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),
             },
-            Stage::ResultUnknown(_, error) => (unknown, error.message()),
-            Stage::NotExecuted(_, error) | Stage::Changed(_, Err(error)) => {
-                (unchanged, error.message())
+            (_, Stage::ResultUnknown(_, error)) => (unknown, error.message()),
+            (
+                _,
+                Stage::NotExecuted(_, error)
+                | Stage::Changed(_, Err(error))
+                | Stage::Refused(error),
+            ) => (unchanged, error.message()),
+            (_, Stage::Changed(..)) => (unchanged, text::CHANGED_BODY.to_owned()),
+            (_, Stage::StepUpRequired(_)) => {
+                let body = "Confirm your identity to execute the action.";
+                (unchanged, body.to_owned())
             }
-            Stage::Changed(..) => (unchanged, text::CHANGED_BODY.to_owned()),
-            Stage::StepUpRequired(_) => (
-                unchanged,
-                "Confirm your identity to execute the action.".to_owned(),
-            ),
             _ => return,
         };
-        self.toasts
-            .show_message(Level::Warn, format!("{action} {target}: {title}. {body}"));
+
+        let message = format!("{heading} {path}: {title}. {body}");
+        self.toasts.show_message(Level::Warn, message);
+    }
+
+    /// Shows a toast with a button that opens the review, and returns its ID.
+    pub(crate) fn toast_with_review(self, level: Level, message: String, review: Review) -> u32 {
+        let open = Arc::new(move || self.open.set(Some(review.clone())));
+        self.toasts.show(level, message, Some(("Show", open)))
     }
 
     pub(crate) fn is_in_progress(self, target: ZnodePath) -> bool {
@@ -330,28 +453,36 @@ impl Reviews {
 }
 
 /// `is_retry` is set if an earlier response was lost.
-fn stage_after_problem(plan: PlanBody, mut problem: Box<Problem>, is_retry: bool) -> Stage {
-    match (problem.code, problem.plan.clone()) {
-        (RefusalCode::PlanChanged, Some(new)) => {
-            let requirements = plan.requirements.clone();
-            Stage::Changed(
-                plan,
-                Ok(PlanBody {
-                    plan: *new,
-                    requirements,
-                }),
-            )
-        }
-        (RefusalCode::StepUp, _) => Stage::StepUpRequired(plan),
+fn stage_after_problem(
+    plan: OperationPlanBody,
+    mut problem: Box<Problem>,
+    is_retry: bool,
+) -> Stage {
+    if let Some(new) = problem.plan.take() {
+        let new = OperationPlanBody {
+            plan: OperationPlan::Action(*new),
+            requirements: plan.requirements.clone(),
+        };
+        return Stage::Changed(plan, Ok(new));
+    }
+
+    let code = problem.code;
+    let is_job = plan.plan.as_action().is_none();
+    let error = ApiError::Problem(problem);
+
+    match code {
+        RefusalCode::StepUp => Stage::StepUpRequired(plan),
         // The first request is still running. Only its idempotency key is safe to use.
-        (RefusalCode::Running, _) => Stage::ResultUnknown(plan, ApiError::Problem(problem)),
+        RefusalCode::Running => Stage::ResultUnknown(plan, error),
         // The console was restarted and does not know the plan or its result.
-        (RefusalCode::UnknownPlan, _) if is_retry => {
-            problem.detail = text::CONSOLE_RESTARTED.to_owned();
-            Stage::ResultUnknown(plan, ApiError::Problem(problem))
+        RefusalCode::UnknownPlan if is_retry => {
+            let error = ApiError::UnknownProblem(text::CONSOLE_RESTARTED.to_owned());
+            Stage::ResultUnknown(plan, error)
         }
-        (code, _) if is_input_problem(code) => Stage::NotExecuted(plan, ApiError::Problem(problem)),
-        _ => Stage::Changed(plan, Err(ApiError::Problem(problem))),
+        RefusalCode::UnknownPlan if is_job => Stage::Refused(error),
+        // A job skips changed items, so its plan stays valid.
+        _ if is_job || is_input_problem(code) => Stage::NotExecuted(plan, error),
+        _ => Stage::Changed(plan, Err(error)),
     }
 }
 

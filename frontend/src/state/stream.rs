@@ -13,6 +13,7 @@ use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
 use zooscope_protocol::frame::ClusterHeartbeat;
+use zooscope_protocol::operation::Operation;
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::view::{
     ChildList, FindingList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList,
@@ -463,6 +464,7 @@ view_content! {
     Findings: FindingList,
     Node: Option<Box<Node>>,
     Journal: Journal,
+    Operations: Vec<Operation>,
 }
 
 #[derive(Clone, Copy)]
@@ -482,7 +484,11 @@ pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 fn has_past(view: &View) -> bool {
     !matches!(
         view,
-        View::Status | View::Children(_) | View::Node { .. } | View::Journal { .. }
+        View::Status
+            | View::Children(_)
+            | View::Node { .. }
+            | View::Journal { .. }
+            | View::Operations { .. }
     )
 }
 

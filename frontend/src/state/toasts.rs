@@ -1,5 +1,6 @@
 //! Toasts: short messages in the corner.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
@@ -16,7 +17,8 @@ pub(crate) struct Toasts {
     next: StoredValue<u32>,
 }
 
-pub(crate) type ToastAction = (&'static str, Callback<()>);
+/// Not a `Callback`, because a toast outlives the component or effect that shows it.
+pub(crate) type ToastAction = (&'static str, Arc<dyn Fn() + Send + Sync>);
 
 #[derive(Clone)]
 pub(crate) struct Toast {

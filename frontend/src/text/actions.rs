@@ -4,6 +4,7 @@ use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkState};
+use zooscope_protocol::operation::Operation;
 use zooscope_protocol::remedy::RemedyKind;
 
 use crate::format::format_number;
@@ -152,10 +153,7 @@ pub const NO_DEAD_LETTERS_BODY: &str =
     "Items that are set aside appear here until they are put back or deleted.";
 
 // Bulk actions.
-pub const BULK_JOB_UNKNOWN: &str =
-    "The console has restarted and no longer tracks this job. See the audit log for the results.";
-pub const BULK_START_UNKNOWN: &str =
-    "The action may have started. It is safe to retry: it never runs twice.";
+pub const BULK_JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
 
 pub fn searched_items(shown: usize, depth: u32) -> String {
     format!(
@@ -171,17 +169,34 @@ pub fn bulk_title(action: &BulkAction) -> &'static str {
             not_before: Some(Due::Now),
             ..
         } => "Make items available now in",
-        BulkAction::Requeue { .. } => "Requeue items of",
         BulkAction::GiveBack {
             to: ReturnPosition::Tail,
             ..
         } => "Return items to the end of",
-        BulkAction::GiveBack { .. } => "Return items to",
-        BulkAction::DeadLetter {} => "Set aside items of",
-        BulkAction::Replay {} => "Put back items of",
-        BulkAction::Delete {} => "Delete znodes in",
-        BulkAction::SetAcl { .. } => "Replace the ACLs in",
-        BulkAction::Restore {} => "Restore znodes in",
+        other => job_title(other.kind()),
+    }
+}
+
+/// The path of the queue or subtree follows it.
+pub fn job_title(kind: ActionKind) -> &'static str {
+    match kind {
+        ActionKind::Requeue => "Requeue items of",
+        ActionKind::GiveBack => "Return items to",
+        ActionKind::DeadLetter => "Set aside items of",
+        ActionKind::Replay => "Put back items of",
+        ActionKind::Delete => "Delete znodes in",
+        ActionKind::SetAcl => "Replace the ACLs in",
+        ActionKind::Restore => "Restore znodes in",
+        // No job has these.
+        ActionKind::Release
+        | ActionKind::Revoke
+        | ActionKind::Evict
+        | ActionKind::Cure
+        | ActionKind::DeleteTree
+        | ActionKind::Create
+        | ActionKind::SetData
+        | ActionKind::Put
+        | ActionKind::Batch => review_title(kind).0,
     }
 }
 
@@ -200,11 +215,10 @@ pub fn bulk_button(action: &BulkAction, count: u32) -> String {
 
 pub fn bulk_state(state: BulkState) -> &'static str {
     match state {
-        BulkState::Planned => "Not started",
         BulkState::Running => "Running",
         BulkState::Stopping => "Stopping after the current transaction",
         BulkState::Stopped => "Stopped",
-        BulkState::Broken => "Stopped: too many failures",
+        BulkState::Broken => "Stopped by an error",
         BulkState::Done => "Done",
     }
 }
@@ -218,10 +232,10 @@ pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
     }
 }
 
-pub fn bulk_toast(progress: &BulkProgress) -> String {
+pub fn bulk_toast(job: &Operation, progress: &BulkProgress) -> String {
     let done = format_number(u64::from(progress.done));
     let count = format_number(u64::from(progress.count));
-    let title = format!("{} {}", bulk_title(&progress.action), progress.scope);
+    let title = format!("{} {}", job_title(job.kind), job.scope);
     if progress.is_finished() {
         format!(
             "{title}: {}, {done} of {count} done",

@@ -1,7 +1,7 @@
 //! Users, permissions and approvals.
 
-use zooscope_protocol::api::{ApprovalBody, ApprovalState};
 use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::{AuthMode, Environment, Role};
 
 // Sign-in.
@@ -29,7 +29,7 @@ pub const REJECTED_REQUEST: &str =
     "This request was rejected. Change the reason to make a new request.";
 
 // Approvals.
-pub const NO_APPROVALS_BODY: &str = "Actions that need the approval of a second person appear here. Requests expire after ten minutes.";
+pub const NO_APPROVALS_BODY: &str = "Actions and bulk jobs that need the approval of a second person appear here. Requests expire after ten minutes.";
 pub const CHANGED_SINCE_REQUEST: &str =
     "This has changed since the request and cannot be approved. The requester must ask again.";
 
@@ -86,9 +86,9 @@ pub fn environment_hint(environment: &Environment) -> String {
     }
 }
 
-pub fn decision(request: &ApprovalBody) -> Option<String> {
+pub fn decision(request: &Operation) -> Option<String> {
     let by = request.decided_by.as_deref()?;
-    let verb = if request.state == ApprovalState::Rejected {
+    let verb = if request.state == OperationState::Rejected {
         "rejected"
     } else {
         "approved"
@@ -98,13 +98,4 @@ pub fn decision(request: &ApprovalBody) -> Option<String> {
         Some(reason) => format!("{by} {verb} it: {reason}"),
         None => format!("{by} {verb} it."),
     })
-}
-
-pub fn decided_toast(request: &ApprovalBody) -> String {
-    let verb = if request.state == ApprovalState::Rejected {
-        "Rejected"
-    } else {
-        "Approved"
-    };
-    format!("{verb} the request of {}", request.requested_by)
 }

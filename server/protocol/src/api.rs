@@ -4,7 +4,6 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Confirmation;
 pub use crate::audit::{
     AuditAction, AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPage,
     AuditPhase, AuditSnapshot,
@@ -209,7 +208,7 @@ pub struct JournalPage {
     pub newest: u64,
 }
 
-/// The body of `POST /plans/DIGEST/execute`.
+/// The body of `POST /clusters/C/plans/ID/execute`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -226,7 +225,7 @@ pub struct ExecuteRequest {
     pub ticket: Option<String>,
 }
 
-/// The answer to `POST /plans`.
+/// The answer to `POST /clusters/C/plans` for a single action.
 pub type PlanBody = PlanWithRequirements<Plan>;
 
 /// A plan with the requirements of the policy.
@@ -242,14 +241,6 @@ pub struct PlanWithRequirements<P> {
     /// The requirements for its execution.
     #[serde(default)]
     pub requirements: Requirements,
-}
-
-impl PlanBody {
-    /// The confirmation that the user must type, if one is required.
-    pub fn confirmation(&self) -> Option<&Confirmation> {
-        (self.plan.always_needs_confirmation() || self.requirements.typed)
-            .then_some(&self.plan.confirm)
-    }
 }
 
 /// The requirements for an action at a path.
@@ -297,68 +288,6 @@ pub struct FreezeBody {
     /// Whether all actions are stopped.
     pub on: bool,
     /// The reason, 3 to 500 characters.
-    pub reason: String,
-}
-
-/// A request for approval by another person.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ApprovalBody {
-    pub id: String,
-    pub cluster: String,
-    /// The plan that was requested.
-    pub plan: Plan,
-    /// The display name of the user who asked.
-    pub requested_by: String,
-    /// The unique name of the user who asked.
-    pub requested_by_subject: String,
-    /// The reason that the user gave.
-    pub reason: String,
-    /// The ticket that the user gave.
-    pub ticket: Option<String>,
-    /// When the user asked.
-    pub requested_at: Timestamp,
-    /// Until when it can be approved and executed.
-    pub expires: Timestamp,
-    /// Whether it was decided, and how.
-    pub state: ApprovalState,
-    /// The name of the user who decided.
-    pub decided_by: Option<String>,
-    /// The reason for the decision, if one was given.
-    pub decided_why: Option<String>,
-    /// Whether the plan has changed, so that it cannot be executed any more.
-    pub changed: bool,
-}
-
-/// The state of a request for approval.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum ApprovalState {
-    /// It is not decided yet.
-    Waiting,
-    /// The user who asked may execute it once.
-    Approved,
-    /// It cannot be executed.
-    Rejected,
-}
-
-/// The answer (202) to an execution that needs approval. Repeat the request after the approval.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct ApprovalRequired {
-    pub approval: ApprovalBody,
-}
-
-/// The body of `POST /approvals/ID/approve` and `…/reject`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct ApprovalDecision {
-    /// The digest of the plan that was approved or rejected.
-    pub digest: String,
-    /// The reason. May be empty.
-    #[serde(default)]
     pub reason: String,
 }
 

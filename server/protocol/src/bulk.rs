@@ -6,11 +6,11 @@ use crate::action::{
     Confirmation, DeadLetter, Due, Effect, ExcludedZnode, GiveBack, Requeue, ReturnPosition,
     SetAcl, Warning,
 };
-use crate::api::PlanWithRequirements;
-use crate::fact::Statement;
-use crate::{AclEntry, Action, ActionKind, RefusalCode, Target, Timestamp, ZnodePath};
+use crate::api::AuditDetail;
+use crate::fact::{Statement, fact};
+use crate::{AclEntry, Action, ActionKind, Refusal, RefusalCode, Target, Timestamp, ZnodePath};
 
-/// The body of `POST /clusters/C/bulk`.
+/// The request for the plan of a bulk job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -139,24 +139,13 @@ pub struct BulkPlan {
     pub confirm: Confirmation,
 }
 
-/// The answer to `POST /clusters/C/bulk`.
-pub type BulkPlanBody = PlanWithRequirements<BulkPlan>;
-
 /// The progress of a bulk action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BulkProgress {
-    /// The digest of its plan.
-    pub digest: String,
-    /// The action on each item.
-    pub action: BulkAction,
-    /// The queue, or the closest common ancestor of all items.
-    pub scope: ZnodePath,
-    /// The user who started it. `None` if it is only planned.
-    pub who: Option<String>,
     pub state: BulkState,
-    /// Why it stopped early, as a sentence.
-    pub stop_reason: Option<String>,
+    /// Why it ended before all items were processed.
+    pub stop_reason: Option<Statement<StopReason>>,
     /// The number of items.
     pub count: u32,
     /// The number of items that are done.
@@ -168,10 +157,10 @@ pub struct BulkProgress {
     pub unknown: u32,
     /// The number of items that are not processed yet.
     pub left: u32,
-    /// When it started.
-    pub began: Option<Timestamp>,
+    pub began: Timestamp,
     pub ended: Option<Timestamp>,
-    /// A page of the results, in the order of their processing.
+    /// A page of the results, in the order of their processing. The stream has the first ones, starting with those that are not
+    /// done. Empty in lists.
     pub results: Vec<BulkResult>,
     /// The value of `after` for the next page. `None` if there are no more results yet.
     pub next: Option<u32>,
@@ -182,18 +171,37 @@ pub struct BulkProgress {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BulkState {
-    /// It is planned but not started.
-    Planned,
     Running,
     /// It will stop after the current transaction.
     Stopping,
     /// A user stopped it, or the server shut down.
     Stopped,
-    /// It stopped because too many items failed.
+    /// It could not continue, for example because too many items failed.
     Broken,
     /// All items are processed.
     Done,
 }
+
+fact!(
+    #[code(StopReasonCode)]
+    /// Why a job ended before all items were processed.
+    pub enum StopReason {
+        StoppedByUser,
+        ConsoleStopped,
+        NotLive,
+        /// The connection was lost during a transaction.
+        OutcomeUnknown,
+        /// The next batches would be refused too, for example after a freeze.
+        Refused {
+            refusal: Refusal,
+        },
+        RepeatedFailures {
+            count: u32,
+            last: Refusal,
+        },
+        Crashed,
+    }
+);
 
 /// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,8 +212,8 @@ pub struct BulkResult {
     pub outcome: BulkOutcome,
     /// The reason, for programs.
     pub code: Option<RefusalCode>,
-    /// The reason, for people.
-    pub detail: Option<String>,
+    /// Why it was not done, or what is uncertain about it.
+    pub detail: Option<Statement<AuditDetail>>,
     /// The znode that was created.
     pub created: Option<ZnodePath>,
     /// The entry of its transaction in the audit log. `None` if it was not tried.

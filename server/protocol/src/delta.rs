@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
+use crate::operation::Operation;
 use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
@@ -22,7 +23,10 @@ pub enum Delta {
     /// The whole new content, for small views.
     Replace(Content),
     /// Changes in a list of locks.
-    Locks { total: u32, rows: RowChanges<Lock> },
+    Locks {
+        total: u32,
+        rows: RowChanges<Lock>,
+    },
     /// Changes of one lock.
     Lock {
         /// The lock without its members.
@@ -36,7 +40,10 @@ pub enum Delta {
         cures: Vec<Remedy>,
     },
     /// Changes in a list of queues.
-    Queues { total: u32, rows: RowChanges<Queue> },
+    Queues {
+        total: u32,
+        rows: RowChanges<Queue>,
+    },
     /// Changes of one queue.
     Queue {
         queue: Box<Queue>,
@@ -65,6 +72,7 @@ pub enum Delta {
         newest: u64,
         append: Vec<Event>,
     },
+    Operations(RowChanges<Operation>),
 }
 
 /// The changes among rows that have a key and an order.
@@ -130,6 +138,9 @@ impl Delta {
             }
             (Content::Journal(a), Content::Journal(b)) if a.limit == b.limit => {
                 journal_between(a, b)
+            }
+            (Content::Operations(a), Content::Operations(b)) => {
+                Some(Self::Operations(RowChanges::between(a, b)))
             }
             _ => None,
         }
@@ -214,6 +225,9 @@ impl Content {
                 journal.events.extend(append);
                 let surplus = journal.events.len().saturating_sub(journal.limit as usize);
                 journal.events.drain(..surplus);
+            }
+            (Self::Operations(operations), Delta::Operations(rows)) => {
+                rows.apply(operations, |a, b| a.id.cmp(&b.id));
             }
             _ => return Err(DeltaMismatch),
         }
@@ -302,6 +316,7 @@ macro_rules! keyed_by {
 
 keyed_by!(path: Lock, Member, HolderRemedies, Queue);
 keyed_by!(name: Item, Child);
+keyed_by!(id: Operation);
 
 impl Row for Session {
     fn key(&self) -> Cow<'_, str> {

@@ -82,7 +82,7 @@ pub enum ServerFrame {
         at: Timestamp,
         /// The state of each cluster, in the order of Hello.
         clusters: Vec<ClusterHeartbeat>,
-        /// Changes whenever the answers to `GET /session` or `GET /approvals` may have changed.
+        /// Changes whenever the answer to `GET /session` or the permissions of the user may have changed.
         notice: u64,
     },
     /// The server closes the connection.

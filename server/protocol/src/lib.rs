@@ -18,6 +18,7 @@ pub mod history;
 pub mod ids;
 pub mod lock;
 pub mod notice;
+pub mod operation;
 pub mod path;
 pub mod path_pattern;
 pub mod queue;

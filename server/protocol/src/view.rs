@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::FindingCode;
 use crate::lock::LockSort;
+use crate::operation::Operation;
 use crate::queue::QueueSort;
 use crate::redact::{Reader, Redact};
 use crate::{ClusterInfo, Event, Node, SessionId, ZnodePath};
@@ -97,6 +98,11 @@ pub enum View {
         /// The maximum number of events, up to [`View::MAX_ROWS`].
         limit: u32,
     },
+    /// The requests for approval and the started bulk jobs of all clusters. A request may stay for a while after it has expired.
+    Operations {
+        /// Only this one, with the first results of a job. `None` for all, without results.
+        id: Option<String>,
+    },
 }
 
 impl View {
@@ -119,7 +125,8 @@ impl View {
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits
-            | Self::Node { .. } => {}
+            | Self::Node { .. }
+            | Self::Operations { .. } => {}
         }
 
         self
@@ -144,6 +151,8 @@ pub enum Content {
     /// `None` if the znode does not exist.
     Node(Option<Box<Node>>),
     Journal(Journal),
+    /// Ordered by ID.
+    Operations(Vec<Operation>),
 }
 
 impl Redact for Content {
@@ -161,8 +170,8 @@ impl Redact for Content {
             Self::Waits(graph) => graph.redact(reader),
             Self::Findings(list) => list.redact(reader),
             Self::Node(node) => node.redact(reader),
-            // Not part of a revision. The journal selects the visible events itself.
-            Self::Journal(_) => {}
+            // Not part of a revision. The journal and the store of operations redact these themselves.
+            Self::Journal(_) | Self::Operations(_) => {}
         }
     }
 }

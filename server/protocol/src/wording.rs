@@ -10,6 +10,7 @@ mod event;
 mod finding;
 mod guard;
 mod refusal;
+mod stop_reason;
 #[cfg(all(test, feature = "facts"))]
 mod tests;
 pub(crate) mod values;

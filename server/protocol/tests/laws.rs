@@ -8,6 +8,7 @@ use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::codec::{Codec, Envelope, Message};
 use zooscope_protocol::delta::Row;
 use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::view::{
@@ -257,6 +258,28 @@ fn session_list() -> impl Strategy<Value = SessionList> {
     })
 }
 
+fn operation() -> impl Strategy<Value = Operation> {
+    let states = select(&[OperationState::Waiting, OperationState::Approved]);
+
+    (name(), path(), states, time()).prop_map(|(id, scope, state, at)| Operation {
+        id,
+        cluster: "c".into(),
+        digest: "d".into(),
+        kind: ActionKind::Delete,
+        scope,
+        state,
+        requested_by: "ann".into(),
+        requested_by_subject: "local:ann".into(),
+        reason: Some("why".into()),
+        ticket: None,
+        requested_at: at,
+        expires: at,
+        decided_by: None,
+        decided_why: None,
+        progress: None,
+    })
+}
+
 fn content() -> impl Strategy<Value = Content> {
     prop_oneof![
         lock_list().prop_map(Content::Locks),
@@ -266,6 +289,7 @@ fn content() -> impl Strategy<Value = Content> {
         child_list().prop_map(Content::Children),
         session_list().prop_map(Content::Sessions),
         journal().prop_map(Content::Journal),
+        rows(operation(), |a, b| a.id.cmp(&b.id)).prop_map(Content::Operations),
         Just(Content::Node(None)),
     ]
 }

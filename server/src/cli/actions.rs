@@ -7,8 +7,9 @@ use clap::Args;
 use serde_json::json;
 use zooscope::secret::random_id;
 use zooscope_protocol::action::ExecutionResult;
-use zooscope_protocol::api::{ApprovalRequired, ExecuteRequest, LockBody, Page, PlanBody};
+use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::fact::{Fact, Statement};
+use zooscope_protocol::operation::{ApprovalRequired, OperationPlanBody};
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, SessionId, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json};
@@ -120,8 +121,13 @@ async fn connect(path: &ZnodePath, flags: &ActionFlags) -> Result<(Client, Node)
 
 async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Result<(), Failure> {
     let answer = client.post("plans", &json!(action)).await?;
-    let body: PlanBody = from_json(&answer)?;
-    let description = describe(&body.plan, &client.cluster);
+    let body: OperationPlanBody = from_json(&answer)?;
+    let plan = body
+        .plan
+        .as_action()
+        .context("the console has planned a bulk job instead")?;
+
+    let description = describe(plan, &client.cluster);
     let source = Source::required(client.take_source().await)?;
     source.report(flags.json);
     if flags.dry_run {
@@ -159,10 +165,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
         },
     };
     let answer = client
-        .post(
-            &format!("plans/{}/execute", body.plan.digest),
-            &json!(request),
-        )
+        .post(&format!("plans/{}/execute", plan.digest), &json!(request))
         .await?;
 
     if flags.json {

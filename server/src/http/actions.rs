@@ -1,65 +1,22 @@
-//! Plans, their execution, permissions, and the freeze that stops all actions.
+//! Permissions for actions, and the freeze that stops all of them.
 
 use std::collections::BTreeSet;
 
 use axum::Json;
-use axum::extract::{Path, State};
-use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
-use serde::Deserialize;
+use axum::extract::State;
 use strum::IntoEnumIterator as _;
-use zooscope_protocol::Action;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::{
-    ApprovalRequired, AuditDetail, AuditKind, ExecuteRequest, FreezeBody, PermissionBody,
-    PermissionsBody, PlanBody, UserBody,
+    AuditDetail, AuditKind, FreezeBody, PermissionBody, PermissionsBody, UserBody,
 };
 use zooscope_protocol::fact::Verbatim;
 
-use super::extractors::{Body, MAX_LONG_BODY_BYTES, PathQuery, Query, parse_path};
+use super::extractors::{Body, PathQuery, Query, parse_path};
 use super::{Problem, health};
-use crate::actions::{ActionContext, ExecuteError};
 use crate::app::{App, ClusterContext};
 use crate::audit;
 use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
-
-pub(super) async fn plan(
-    context: ActionContext,
-    Body(action): Body<Action, MAX_LONG_BODY_BYTES>,
-) -> Result<Json<PlanBody>, Problem> {
-    Ok(Json(context.plan(&action).await?))
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Digest {
-    pub(super) digest: String,
-}
-
-/// Executes a plan. The execution continues if the client disconnects.
-pub(super) async fn execute(
-    State(app): State<App>,
-    context: ActionContext,
-    Path(Digest { digest }): Path<Digest>,
-    Body(request): Body<ExecuteRequest>,
-) -> Result<Response, Problem> {
-    let result = app
-        .tasks
-        .spawn(async move { context.execute(&digest, &request).await })
-        .await;
-    match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
-        Ok(result) => Ok(Json(result).into_response()),
-        Err(ExecuteError::AwaitsApproval(approval)) => Ok((
-            StatusCode::ACCEPTED,
-            Json(ApprovalRequired {
-                approval: *approval,
-            }),
-        )
-            .into_response()),
-        Err(ExecuteError::Refused(refusal)) => Err(refusal.into()),
-        Err(ExecuteError::PlanChanged(plan)) => Err(Problem::plan_changed(*plan)),
-    }
-}
 
 /// The caller's permissions at a path.
 pub(super) async fn permissions(

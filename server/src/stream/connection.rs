@@ -48,6 +48,7 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 /// The views as one user may see them.
 struct UserViews<'a> {
     app: &'a App,
+    actions: &'a Actions,
     cache: &'a ViewCache,
     principal: &'a Principal,
     /// How old a cached view may be.
@@ -58,6 +59,17 @@ struct UserViews<'a> {
 
 impl ViewSource for UserViews<'_> {
     fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+        if let View::Operations { id } = view {
+            let revision = RevisionId(self.actions.change_count());
+            let operations = self
+                .actions
+                .visible_operations(self.principal, id.as_deref());
+            return Some((
+                revision,
+                SharedView::new(Content::Operations(operations), None),
+            ));
+        }
+
         let visible = self.app.visible(self.app.cluster(cluster)?, self.principal);
         if let View::Journal { path, limit } = view {
             let journal = visible.latest_events(path.as_ref(), *limit);
@@ -73,6 +85,12 @@ impl ViewSource for UserViews<'_> {
             self.stale.set(true);
         }
         Some((id, shared))
+    }
+
+    fn version(&self, view: &View) -> Option<u64> {
+        let policy_version = self.app.authorizer.change_count();
+        matches!(view, View::Operations { .. })
+            .then(|| self.actions.change_count().wrapping_add(policy_version))
     }
 }
 
@@ -152,20 +170,11 @@ impl Connection<'_> {
         let app = self.app;
         let principal = self.principal;
         let cache = &streams.views;
-        let hello = ServerFrame::Hello {
-            version: VERSION.to_owned(),
-            at: clock::now(),
-            clusters: app
-                .clusters
-                .iter()
-                .map(|cluster| cluster.config.name.clone())
-                .collect(),
-            read_only: app.config.read_only,
-        };
-        self.send(&hello).await?;
+        self.send(&hello(app)).await?;
 
         let mut views = UserViews {
             app,
+            actions: &streams.actions,
             cache,
             principal,
             max_age: Duration::ZERO,
@@ -174,6 +183,7 @@ impl Connection<'_> {
 
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
         let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
+        let mut operation_changes = streams.actions.changes();
         let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
         let mut last_received = Instant::now();
         let mut update_interval = UpdateInterval::new(streams.epoch);
@@ -207,6 +217,9 @@ impl Connection<'_> {
                 () = changed(&mut changes, subscriptions.shows_journal()), if !has_changes => {
                     has_changes = true;
                 }
+                _ = operation_changes.changed(), if !has_changes && subscriptions.shows_operations() => {
+                    has_changes = true;
+                }
                 () = sleep_until(update_interval.due()), if has_changes => {
                     let (started, newest) = (Instant::now(), revision_sum(app));
                     views.max_age = update_interval.max_view_age();
@@ -231,7 +244,7 @@ impl Connection<'_> {
                         return Err(Disconnect::Stalled);
                     }
                     request_session_info(app, &subscriptions);
-                    self.send(&heartbeat(app, &streams.actions)).await?;
+                    self.send(&heartbeat(app)).await?;
                     let newest_policy = app.authorizer.change_count();
                     if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
                         views.max_age = Duration::ZERO;
@@ -441,7 +454,20 @@ async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
     changes.collect::<FuturesUnordered<_>>().next().await;
 }
 
-fn heartbeat(app: &App, actions: &Actions) -> ServerFrame {
+fn hello(app: &App) -> ServerFrame {
+    let clusters = app.clusters.iter();
+
+    ServerFrame::Hello {
+        version: VERSION.to_owned(),
+        at: clock::now(),
+        clusters: clusters
+            .map(|cluster| cluster.config.name.clone())
+            .collect(),
+        read_only: app.config.read_only,
+    }
+}
+
+fn heartbeat(app: &App) -> ServerFrame {
     let heartbeat = |cluster: &MirroredCluster| {
         let MirrorStats {
             revision, stale_ms, ..
@@ -454,7 +480,7 @@ fn heartbeat(app: &App, actions: &Actions) -> ServerFrame {
         .authorizer
         .freeze
         .change_count()
-        .wrapping_add(actions.approval_change_count());
+        .wrapping_add(app.authorizer.change_count());
 
     let clusters = app.clusters.iter().map(heartbeat).collect();
     ServerFrame::Heartbeat {

@@ -21,6 +21,11 @@ use crate::telemetry::error_chain;
 pub(super) trait ViewSource {
     /// Returns the newest content of a view, or `None` if there is no such cluster.
     fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)>;
+
+    /// For a view that is not cached: a number that changes whenever its content may have changed.
+    fn version(&self, _: &View) -> Option<u64> {
+        None
+    }
 }
 
 /// A message that brings a subscription up to date.
@@ -63,6 +68,8 @@ struct Subscription {
     is_due: bool,
     /// The last content that was sent. `None` for a view of the past.
     sent: Option<(RevisionId, Arc<SharedView>)>,
+    /// The [`ViewSource::version`] at the last update.
+    version: Option<u64>,
 }
 
 impl Subscriptions {
@@ -121,6 +128,7 @@ impl Subscriptions {
                     at,
                     is_due: true,
                     sent: None,
+                    version: None,
                 };
                 self.subscriptions.insert(id, subscription);
             }
@@ -177,6 +185,11 @@ impl Subscriptions {
             .any(|(_, view)| matches!(view, View::Journal { .. }))
     }
 
+    pub(super) fn shows_operations(&self) -> bool {
+        self.views()
+            .any(|(_, view)| matches!(view, View::Operations { .. }))
+    }
+
     /// Returns an update for each subscription whose view has changed since the last call.
     pub(super) fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
         let updates = self
@@ -190,6 +203,11 @@ impl Subscriptions {
 impl Subscription {
     fn update(&mut self, id: SubscriptionId, source: &impl ViewSource) -> Option<Update> {
         if self.at.is_some() {
+            return None;
+        }
+
+        let version = source.version(&self.view);
+        if version.is_some() && std::mem::replace(&mut self.version, version) == version {
             return None;
         }
 
@@ -382,7 +400,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
     if at.is_some()
         && matches!(
             view,
-            View::Children(_) | View::Node { .. } | View::Journal { .. }
+            View::Children(_) | View::Node { .. } | View::Journal { .. } | View::Operations { .. }
         )
     {
         return Err(StreamRefusal::ViewNotRecorded.into());
@@ -394,6 +412,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         | View::Children(ChildRange { limit, query, .. })
         | View::Sessions { limit, query } => (*limit, query.as_str()),
         View::Findings { limit, .. } => (*limit, ""),
+        View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
         View::Status
         | View::Overview

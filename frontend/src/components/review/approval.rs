@@ -1,38 +1,46 @@
-//! The state of an approval request.
+//! The user's own request for approval, in the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::api::{ApprovalBody, ApprovalState};
+use zooscope_protocol::operation::{Operation, OperationState};
 
-use crate::components::{ConfirmFields, CopyButton, countdown, level_class, level_mark, prose};
+use super::form::ConfirmFields;
+use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
 use crate::format::{Level, json_name};
 use crate::router::{Page, Route};
-use crate::state::{CurrentUser, Review, Stage};
+use crate::state::{Operations, Stage};
 use crate::text;
 
 /// Finds the request for the current plan, reason and ticket. Without input, it fills in those of an existing
 /// request.
-pub(crate) fn matching_approval(
-    review: StoredValue<Review>,
+pub(super) fn matching_approval(
+    cluster: String,
     stage: RwSignal<Stage>,
     fields: ConfirmFields,
-) -> Memo<Option<ApprovalBody>> {
-    let user = expect_context::<CurrentUser>();
-    let cluster = review.read_value().cluster.clone();
+) -> Memo<Option<Operation>> {
+    let operations = expect_context::<Operations>();
+
     let own_requests = Memo::new(move |_| {
-        let Some(digest) = stage.read().plan().map(|body| body.plan.digest.clone()) else {
-            return Vec::new();
-        };
-        user.own_requests_for_plan(&cluster, &digest)
+        let stage = stage.read();
+        let digest = stage.plan().map(|body| body.plan.digest());
+
+        operations.matching(&|operation| {
+            operation.is_request()
+                && operation.cluster == cluster
+                && Some(operation.digest.as_str()) == digest
+                && operations.is_own(operation)
+        })
     });
 
     Effect::new(move || {
         let requests = own_requests.read();
-        if let Some(request) = requests
-            .iter()
-            .find(|request| request.state != ApprovalState::Rejected)
+        let is_usable = |request: &&Operation| request.state != OperationState::Rejected;
+
+        if let Some(request) = requests.iter().find(is_usable)
             && fields.reason.read_untracked().is_empty()
         {
-            fields.reason.set(request.reason.clone());
+            fields
+                .reason
+                .set(request.reason.clone().unwrap_or_default());
             fields
                 .ticket
                 .set(request.ticket.clone().unwrap_or_default());
@@ -42,36 +50,27 @@ pub(crate) fn matching_approval(
     Memo::new(move |_| {
         let reason = fields.reason.get();
         let ticket = fields.ticket.get();
-        let matches = |request: &&ApprovalBody| {
-            request.reason == reason.trim()
+
+        let matches = |request: &&Operation| {
+            request.reason.as_deref() == Some(reason.trim())
                 && request.ticket.as_deref().unwrap_or_default() == ticket.trim()
         };
         own_requests.read().iter().find(matches).cloned()
     })
 }
 
-pub(crate) fn approval_status(request: &ApprovalBody) -> impl IntoView + use<> {
+pub(super) fn approval_status(request: &Operation) -> impl IntoView + use<> {
+    let decision = text::decision(request).unwrap_or_default();
     let (level, title, body) = match request.state {
-        ApprovalState::Waiting => (
-            Level::Info,
-            "Waiting for approval",
-            text::REQUEST_WAITS_BODY.to_owned(),
-        ),
-        ApprovalState::Approved => {
-            let by = text::decision(request).unwrap_or_default();
-            (
-                Level::Ok,
-                "Approved",
-                format!("{by} You can now execute the action.")
-                    .trim()
-                    .to_owned(),
-            )
+        OperationState::Approved => {
+            let body = format!("{decision} You can now execute the action.");
+            (Level::Ok, "Approved", body)
         }
-        ApprovalState::Rejected => (
-            Level::Warn,
-            "Rejected",
-            text::decision(request).unwrap_or_default(),
-        ),
+        OperationState::Rejected => (Level::Warn, "Rejected", decision),
+        _ => {
+            let body = text::REQUEST_WAITS_BODY.to_owned();
+            (Level::Info, "Waiting for approval", body)
+        }
     };
 
     let origin = window().location().origin().unwrap_or_default();

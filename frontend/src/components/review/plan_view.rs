@@ -2,17 +2,18 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{self, EffectCode, ExpectedZnode};
-use zooscope_protocol::api::PlanBody;
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan};
 
 use crate::components::{
-    CopyButton, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon, identity_table,
-    latest, level_mark, prose, sentences, steps_and_checks, warning_list, znode_table,
+    CopyButton, Dynamic, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon,
+    identity_table, latest, level_mark, prose, sentences, steps_and_checks, warning_list,
+    znode_table,
 };
 use crate::format::{Level, escape_invisible, json_name, member_name};
-use crate::state::{Review, Stage, ViewHandle};
+use crate::state::{ActionReview, Stage, ViewHandle};
 use crate::text;
 
 /// Effects for experts. They are shown with the technical details.
@@ -42,9 +43,9 @@ impl Members {
     }
 }
 
-pub(crate) fn summary(
+pub(super) fn summary(
     target: ViewHandle,
-    review: &Review,
+    review: &ActionReview,
     plan: &Plan,
     gone: Memo<bool>,
 ) -> impl IntoView + use<> {
@@ -196,7 +197,7 @@ fn sentence(effect: &Statement<action::Effect>) -> AnyView {
 }
 
 /// `None` while the live view still shows the old holder.
-pub(crate) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<String> {
+pub(super) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<String> {
     let members = Members::of(target);
     if members
         .holders
@@ -210,10 +211,10 @@ pub(crate) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<
 }
 
 /// The technical details open automatically when the plan has changed.
-pub(crate) fn details(
+pub(super) fn details(
     stage: RwSignal<Stage>,
-    review: StoredValue<Review>,
-    plan: Memo<Option<PlanBody>>,
+    review: StoredValue<ActionReview>,
+    plan: Memo<Option<Plan>>,
     changed: Memo<bool>,
 ) -> impl IntoView {
     let open = RwSignal::new(false);
@@ -230,47 +231,9 @@ pub(crate) fn details(
         }
     };
 
-    let seen = move || {
-        let review = review.read_value();
-        let now = stage.with(|stage| match stage {
-            Stage::Changed(_, Ok(plan)) => review.current_identity(&plan.plan).cloned(),
-            Stage::Changed(_, Err(_)) | Stage::Gone(_) => None,
-            other => other
-                .plan()
-                .and_then(|plan| review.current_identity(&plan.plan).cloned()),
-        });
-
-        let seen = review.seen.as_ref()?;
-        Some(dialog_section(
-            "Target",
-            identity_table(seen, now.as_ref(), "When opened"),
-        ))
-    };
-
-    // Redraw only if these change, so that a long list keeps its scroll position.
-    let others = Memo::new(move |_| {
-        let identities = |body: &PlanBody| review.read_value().other_identities(&body.plan);
-        match &*stage.read() {
-            Stage::Changed(plan, Ok(new)) => Some((identities(plan), Some(identities(new)))),
-            other => other.plan().map(|plan| (identities(plan), None)),
-        }
-    });
-
-    let has_no_target = review.with_value(|review| review.seen.is_none());
-    let others = move || {
-        let (old, now) = others.get()?;
-        let title = if has_no_target {
-            "Target"
-        } else {
-            "Other znodes"
-        };
-        (!old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty()))
-            .then(|| dialog_section(title, znode_table(&old, now.as_deref())))
-    };
-
     let rest = move || {
         let plan = plan.read();
-        let plan = &plan.as_ref()?.plan;
+        let plan = plan.as_ref()?;
         let effects: Vec<Statement<action::Effect>> = plan
             .effects
             .iter()
@@ -285,7 +248,7 @@ pub(crate) fn details(
     let count = move || {
         plan.read()
             .as_ref()
-            .map(|plan| text::plan_size(plan.plan.steps.len(), plan.plan.guards.len()))
+            .map(|plan| text::plan_size(plan.steps.len(), plan.guards.len()))
     };
 
     let state = move || {
@@ -305,9 +268,46 @@ pub(crate) fn details(
                 <span class="soft count">{dynamic(count)}</span>
                 <span class="soft state-words">{dynamic(state)}</span>
             </summary>
-            {dynamic(seen)}
-            {dynamic(others)}
+            {dynamic(move || target_section(&stage.read(), &review.read_value()))}
+            {other_znodes(stage, review)}
             {dynamic(rest)}
         </details>
     }
+}
+
+/// Compares the target with its state when the dialog was opened.
+fn target_section(stage: &Stage, review: &ActionReview) -> Option<AnyView> {
+    let body = match stage {
+        Stage::Changed(_, new) => new.as_ref().ok(),
+        Stage::Gone(_) => None,
+        other => other.plan(),
+    };
+    let now = body.and_then(|body| review.current_identity(body.plan.as_action()?));
+
+    let table = identity_table(review.seen.as_ref()?, now, "When opened");
+    Some(dialog_section("Target", table))
+}
+
+fn other_znodes(stage: RwSignal<Stage>, review: StoredValue<ActionReview>) -> Dynamic {
+    let identities = move |body: &OperationPlanBody| {
+        let plan = body.plan.as_action()?;
+        Some(review.read_value().other_identities(plan))
+    };
+
+    // Redraw only if these change, so that a long list keeps its scroll position.
+    let others = Memo::new(move |_| match &*stage.read() {
+        Stage::Changed(old, Ok(new)) => Some((identities(old)?, identities(new))),
+        other => Some((identities(other.plan()?)?, None)),
+    });
+
+    let title = match review.read_value().seen {
+        Some(_) => "Other znodes",
+        None => "Target",
+    };
+
+    dynamic(move || {
+        let (old, now) = others.get()?;
+        let has_znodes = !old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty());
+        has_znodes.then(|| dialog_section(title, znode_table(&old, now.as_deref())))
+    })
 }

@@ -8,14 +8,16 @@ use zooscope_protocol::{Action, Content, View};
 
 use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
-use crate::state::{ClusterState, Review, Stage, ViewHandle, expected_member, use_cluster_view};
+use crate::state::{
+    ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view,
+};
 
 /// Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Plans again when the lock or item changes, and before the plan expires.
-pub(crate) fn replan_on_change(
-    review: StoredValue<Review>,
+pub(super) fn replan_on_change(
+    review: StoredValue<ActionReview>,
     stage: RwSignal<Stage>,
     plan: impl Fn() + Copy + 'static,
 ) -> ViewHandle {
@@ -37,7 +39,7 @@ pub(crate) fn replan_on_change(
 
     // Consumers may take an item without changing its znode.
     let queue = use_cluster_view(move || {
-        let Review {
+        let ActionReview {
             cluster,
             action,
             scope,
@@ -106,7 +108,7 @@ pub(crate) fn replan_on_change(
 }
 
 /// Whether the target was deleted or replaced. Items are exempt, because the server follows them to their new znodes.
-fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
+fn is_target_gone(target: ViewHandle, review: &ActionReview) -> bool {
     if matches!(
         review.action,
         Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)
@@ -132,14 +134,18 @@ fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
 }
 
 /// The review for releasing the next holder, if there is exactly one.
-pub(crate) fn successor(target: ViewHandle, review: Review) -> Option<Review> {
+pub(super) fn successor(target: ViewHandle, review: ActionReview) -> Option<ActionReview> {
+    if !matches!(review.action, Action::Release(_)) {
+        return None;
+    }
+
     let holders = untrack(|| target.read(|detail: &LockDetail| detail.holders.clone()))?;
-    let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else {
+    let [holder] = holders.as_slice() else {
         return None;
     };
 
     let seen = expected_member(holder);
-    Some(Review {
+    Some(ActionReview {
         action: Action::Release(seen.target()),
         seen: Some(seen),
         ..review

@@ -6,14 +6,14 @@ use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
-use crate::browser::{after_dialog_closes, find_element, set_focus};
+use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section, when,
 };
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
-use crate::state::{BulkJobs, BulkReview, Load, Reviews, expected_node, use_view};
+use crate::state::{Load, Review, Reviews, expected_node, use_view};
 use crate::text;
 
 const ADMIN: u32 = 16;
@@ -176,7 +176,6 @@ impl EntryFields {
 fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
-    let bulk_jobs = expect_context::<BulkJobs>();
     let OpenedAcl {
         znode,
         version,
@@ -209,12 +208,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
                 action,
                 select: Selection::Tree(SelectedTree { tree: target }),
             };
-            let review = BulkReview {
-                cluster: route.cluster,
-                scope: znode.path,
-                request,
-            };
-            after_dialog_closes(move || bulk_jobs.review(review));
+            reviews.open_next(Review::new_job(route.cluster, znode.path, request));
         } else {
             let action = Action::SetAcl(SetAcl {
                 target,

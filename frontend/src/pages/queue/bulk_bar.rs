@@ -9,7 +9,7 @@ use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
 use crate::pages::queue::context::QueueContext;
 use crate::router::Router;
-use crate::state::{BulkDialog, BulkJobs, BulkReview};
+use crate::state::{JobReview, JobSource, Review, Reviews};
 
 pub(crate) const FILTER_KEY: &str = "has";
 
@@ -60,14 +60,22 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
     let supports_delays = Memo::new(move |_| context.supports_delays());
 
-    // Clear the selection when the bulk action has started.
-    let bulk_jobs = expect_context::<BulkJobs>();
-    Effect::new(move |was_reviewing: Option<bool>| {
-        let dialog = bulk_jobs.open.read();
-        if matches!(*dialog, Some(BulkDialog::Job(_))) && was_reviewing == Some(true) {
+    // Clear the selection when a job that was planned here has started.
+    let reviews = expect_context::<Reviews>();
+    Effect::new(move || {
+        let is_new_job = |review: &Option<Review>| {
+            matches!(
+                review,
+                Some(Review::Job(JobReview {
+                    source: JobSource::New(_),
+                    ..
+                }))
+            )
+        };
+
+        if reviews.shown_job.with(Option::is_some) && reviews.open.with_untracked(is_new_job) {
             selection.clear();
         }
-        matches!(*dialog, Some(BulkDialog::Review(_)))
     });
 
     let buttons = move || {
@@ -127,7 +135,7 @@ fn bulk_button(
     (testid, permission, label): (&'static str, Permission, &'static str),
     action: BulkAction,
 ) -> impl IntoView {
-    let bulk_jobs = expect_context::<BulkJobs>();
+    let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
     let press = move || {
         let Some(route) = router.route_untracked() else {
@@ -154,11 +162,9 @@ fn bulk_button(
             select,
         };
 
-        bulk_jobs.review(BulkReview {
-            cluster: route.cluster,
-            scope: queue,
-            request,
-        });
+        reviews
+            .open
+            .set(Some(Review::new_job(route.cluster, queue, request)));
     };
 
     guarded_button(

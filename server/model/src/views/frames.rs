@@ -76,6 +76,7 @@ impl Query for View {
             Self::Node { path } => {
                 Content::Node(NodeQuery(path).answer(revision, reader).map(Box::new))
             }
+            Self::Operations { .. } => Content::Operations(Vec::new()),
             Self::Journal { limit, .. } => Content::Journal(Journal {
                 limit: *limit,
                 ..Journal::default()

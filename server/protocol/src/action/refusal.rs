@@ -45,6 +45,7 @@ mod dead_letter;
 mod execution;
 mod item;
 mod lock;
+mod operation;
 mod origin;
 mod read;
 mod request;
@@ -62,6 +63,7 @@ pub use dead_letter::{DeadLetterRefusal, DeadLetterRefusalKind};
 pub use execution::{ExecutionRefusal, ExecutionRefusalKind};
 pub use item::{ItemRefusal, ItemRefusalKind};
 pub use lock::{LockRefusal, LockRefusalKind, RefusedZnode};
+pub use operation::{OperationRefusal, OperationRefusalKind};
 pub use origin::{OriginRefusal, OriginRefusalKind};
 pub use read::{ReadRefusal, ReadRefusalKind};
 pub use request::{RequestRefusal, RequestRefusalKind};
@@ -124,6 +126,7 @@ reason_groups!(
     Origin(OriginRefusal),
     SignIn(SignInRefusal),
     Access(AccessRefusal),
+    Operation(OperationRefusal),
     Restore(RestoreRefusal),
     Execution(ExecutionRefusal),
     Transaction(TransactionRefusal)

@@ -7,6 +7,7 @@ mod dead_letter;
 mod execution;
 mod item;
 mod lock;
+mod operation;
 mod origin;
 mod read;
 mod request;

@@ -14,6 +14,7 @@ mod effect;
 mod event;
 mod finding;
 mod guard;
+mod operation;
 mod plan_refusal;
 mod refusal;
 mod warning;

@@ -57,8 +57,6 @@ impl Wording for Warning {
             Self::ConsoleAccess => "The console can lose access. It needs an entry that lets its own user read and administer.".into(),
             Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
             Self::TtlSupport => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
-            Self::NeedsApproval => "Some of these znodes need the approval of another person, which is only possible for single \
-                 actions. Leave them out, or act on them one by one.".into(),
         }
     }
 }

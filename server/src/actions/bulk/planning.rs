@@ -1,11 +1,10 @@
 //! Plans a bulk job: selects the items and plans each of them. Refused items are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 use futures::StreamExt as _;
-use parking_lot::Mutex;
 use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
+use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Restore, SetAcl, Warning,
     WarningCode,
@@ -15,8 +14,8 @@ use zooscope_protocol::bulk::{
     BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
     Selection,
 };
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Action, Item, Plan, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::{Action, Item, Plan, Refusal, Stat, Target, ZnodePath, Zxid};
 
 use super::{Batching, BulkItem, BulkJob, to_u32};
 use crate::actions::ActionContext;
@@ -27,7 +26,6 @@ use crate::auth::policy::Requirements;
 use crate::auth::{Permission, Visibility, permission};
 use crate::secret::sha256_hex;
 
-const MAX_REFUSED_LISTED: usize = 1_000;
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 
@@ -45,7 +43,10 @@ struct JobDraft {
 }
 
 impl ActionContext {
-    pub(super) async fn plan_job(&self, mut request: BulkRequest) -> Result<BulkJob, Refusal> {
+    pub(in crate::actions) async fn plan_job(
+        &self,
+        mut request: BulkRequest,
+    ) -> Result<BulkJob, Refusal> {
         request.action = resolve_action(request.action)?;
         // Any item shows which permission and which data the action needs.
         let item = Target {
@@ -64,10 +65,7 @@ impl ActionContext {
             {
                 sample
             }
-            _ => {
-                let detail = "`set_acl` needs a `tree`, and `restore` a `job`; of the other actions, only `delete` accepts a `tree`";
-                return Err(Refusal::new(RefusalCode::BadRequest, detail));
-            }
+            _ => return Err(OperationRefusal::UnsupportedSelection.into()),
         };
         let sample = Action::Batch(Batch {
             actions: vec![sample],
@@ -87,15 +85,12 @@ impl ActionContext {
 
         planning.await.unwrap_or_else(|error| {
             tracing::error!(%error, "the planning of a bulk job crashed");
-            Err(Refusal::new(
-                RefusalCode::Internal,
-                "an internal error; see the server's log",
-            ))
+            Err(RequestRefusal::InternalError.into())
         })
     }
 
     fn plan_items(&self, revision: &Revision, request: &BulkRequest) -> Result<BulkJob, Refusal> {
-        let visibility = self.app.authorizer.visibility(&self.principal, self.name());
+        let visibility = self.visibility();
         let max_items = self.app.config.limits.bulk_items;
         let targets = select_targets(revision, &request.select, max_items, &visibility)?;
         let action = request.action.clone();
@@ -130,16 +125,14 @@ impl ActionContext {
         }
 
         let Some(scope) = scope else {
-            return Err(match refused.first() {
-                Some(ExcludedZnode { path, refusal }) => Refusal::new(
-                    refusal.code,
-                    format!("all items were refused; the first, `{path}`: {refusal}"),
-                ),
-                None => Refusal::new(
-                    RefusalCode::BadRequest,
-                    "no items are selected; select some, or change the filter",
-                ),
-            });
+            let refusal = match refused.into_iter().next() {
+                Some(ExcludedZnode { path, refusal }) => OperationRefusal::AllItemsRefused {
+                    first: path.into(),
+                    refusal,
+                },
+                None => OperationRefusal::EmptySelection,
+            };
+            return Err(refusal.into());
         };
 
         Ok(self.new_job(JobDraft {
@@ -161,9 +154,10 @@ impl ActionContext {
         revision: &Revision,
         request: &BulkRequest,
     ) -> Result<BTreeMap<ZnodePath, i32>, Refusal> {
-        let (BulkAction::SetAcl { acl_version, .. }, Selection::Tree(SelectedTree { tree })) =
-            (&request.action, &request.select)
-        else {
+        let BulkAction::SetAcl { acl_version, .. } = &request.action else {
+            return Ok(BTreeMap::new());
+        };
+        let Selection::Tree(SelectedTree { tree }) = &request.select else {
             return Ok(BTreeMap::new());
         };
 
@@ -266,11 +260,7 @@ impl ActionContext {
             .filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
         let scope = paths.fold(None, |scope, path| Some(common_ancestor(scope, path)));
 
-        let scope = scope.ok_or_else(|| {
-            let detail =
-                "the audit log has no bulk job with this digest in this cluster that can be restored";
-            Refusal::new(RefusalCode::NothingKept, detail)
-        })?;
+        let scope = scope.ok_or(OperationRefusal::JobNotLogged)?;
 
         let affected_paths = std::iter::once(scope.clone())
             .chain(scope.parent())
@@ -301,7 +291,7 @@ impl ActionContext {
             mut action,
             batching,
             items,
-            mut refused,
+            refused,
             mut effects,
             ..
         } = draft;
@@ -313,7 +303,6 @@ impl ActionContext {
 
         let count = to_u32(items.len());
         let refused_count = to_u32(refused.len());
-        refused.truncate(MAX_REFUSED_LISTED);
 
         let batches = batching.batch_count(&items);
 
@@ -341,15 +330,11 @@ impl ActionContext {
         };
 
         BulkJob {
-            cluster: self.name().to_owned(),
-            owner: self.principal.subject.clone(),
             plan,
             batching,
             items,
             affected_paths: draft.affected_paths,
             requirements: draft.requirements,
-            planned_at: Instant::now(),
-            progress: Mutex::default(),
         }
     }
 
@@ -425,19 +410,14 @@ fn select_targets(
         Selection::Items(SelectedItems { targets }) => {
             let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
             if paths.len() < targets.len() {
-                return Err(Refusal::new(
-                    RefusalCode::BadRequest,
-                    "`targets` contains the same path twice",
-                ));
+                return Err(OperationRefusal::TargetSelectedTwice.into());
             }
             targets.clone()
         }
         Selection::Queue(filter) => {
             let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
-                Refusal::new(
-                    RefusalCode::NoQueue,
-                    format!("there is no known queue at `{}`", filter.queue),
-                )
+                let path = Verbatim::new(filter.queue.as_str());
+                ReadRefusal::NoSuchQueue { path }
             })?;
 
             let is_selected =
@@ -453,10 +433,8 @@ fn select_targets(
     };
 
     if targets.len() > max_items {
-        let detail = format!(
-            "a bulk job can have at most {max_items} items; select fewer, or raise `limits.bulk_items` in the configuration"
-        );
-        return Err(Refusal::new(RefusalCode::TooMany, detail));
+        let max = max_items as u64;
+        return Err(OperationRefusal::TooManyItems { max }.into());
     }
     Ok(targets)
 }

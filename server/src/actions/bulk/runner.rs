@@ -7,19 +7,22 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use zooscope_model::{Revision, plan, plan_tree_part};
 use zooscope_protocol::action::Batch;
-use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, BulkState};
+use zooscope_protocol::api::{AuditDetail, ExecuteRequest};
+use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, StopReason};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::{Batching, BulkItem, BulkJob};
-use crate::actions::ActionContext;
 use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
+use crate::actions::state::Report;
+use crate::actions::store::Attempt;
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
+use crate::actions::{ActionContext, approval_detail};
 use crate::auth::{Permit, permission};
+use crate::clock;
 use crate::zookeeper::{Error, SessionHandle};
 
 /// A single unknown outcome stops the job too.
@@ -34,6 +37,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct BulkRun {
     pub(super) context: ActionContext,
     pub(super) job: Arc<BulkJob>,
+    pub(super) attempt: Attempt,
     pub(super) request: ExecuteRequest,
     /// Covers the whole job. Each transaction uses a part of it.
     pub(super) permit: Permit,
@@ -48,8 +52,22 @@ struct RunState {
     batch_limit: usize,
 }
 
+/// What follows a transaction.
+enum Next {
+    Batch,
+    /// The item at this index has caused a refusal.
+    RetryWithout(usize),
+}
+
 impl BulkRun {
     pub(super) async fn run(self) {
+        let stop_reason = self.run_batches().await.err();
+
+        let ended = clock::now();
+        self.attempt.finish(Report::Job { ended, stop_reason });
+    }
+
+    async fn run_batches(&self) -> Result<(), StopReason> {
         let mut queue: VecDeque<&BulkItem> = self.job.items.iter().collect();
         let batching = self.job.batching;
         let mut state = RunState {
@@ -57,50 +75,31 @@ impl BulkRun {
             attempts: 0,
             batch_limit: batching.max_items(),
         };
-        let (end, reason) = loop {
-            if queue.is_empty() {
-                break (BulkState::Done, None);
-            }
-            if self.job.is_stopping() {
-                break (
-                    BulkState::Stopped,
-                    Some("it was stopped by a user".to_owned()),
-                );
+
+        while !queue.is_empty() {
+            if self.attempt.is_stopping() {
+                return Err(StopReason::StoppedByUser);
             }
             if self.context.app.stop.is_cancelled() {
-                break (
-                    BulkState::Stopped,
-                    Some("the console was stopped".to_owned()),
-                );
+                return Err(StopReason::ConsoleStopped);
             }
 
-            let Some(revision) = self.live_revision().await else {
-                break (
-                    BulkState::Broken,
-                    Some("the cluster was not live for a minute".to_owned()),
-                );
-            };
+            let revision = self.live_revision().await.ok_or(StopReason::NotLive)?;
+            let count = batching.next_batch(queue.iter().copied());
+            let batch: Vec<&BulkItem> = queue.drain(..count.min(state.batch_limit)).collect();
 
-            let count = batching
-                .next_batch(queue.iter().copied())
-                .min(state.batch_limit);
-            let batch: Vec<&BulkItem> = queue.drain(..count).collect();
             let actions = batch.iter().map(|item| item.action.clone()).collect();
-            let mut postponed = Vec::new();
-            if let Err(reason) = self
-                .run_batch(revision, actions, &mut postponed, &mut state)
-                .await
-            {
-                break (BulkState::Broken, Some(reason));
-            }
+            let postponed = self.run_batch(revision, actions, &mut state).await?;
+            self.attempt.announce_results();
 
-            let postponed = batch
-                .into_iter()
-                .rev()
-                .filter(|item| postponed.contains(&item.action));
-            postponed.for_each(|item| queue.push_front(item));
-        };
-        self.job.end(end, reason);
+            for item in batch.into_iter().rev() {
+                if postponed.contains(&item.action) {
+                    queue.push_front(item);
+                }
+            }
+        }
+
+        Ok(())
     }
 
     async fn live_revision(&self) -> Option<Arc<Revision>> {
@@ -122,117 +121,141 @@ impl BulkRun {
             .filter(|revision| is_live(revision))
     }
 
-    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Adds the actions to try later
-    /// to `postponed`. Fails if the job must stop.
+    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later.
+    /// Fails if the job must stop.
     async fn run_batch(
         &self,
         mut revision: Arc<Revision>,
         mut batch: Vec<Action>,
-        postponed: &mut Vec<Action>,
         state: &mut RunState,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<Action>, StopReason> {
+        let mut postponed = Vec::new();
+
         loop {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
                 self.record_failure(state, [&path], None, &refusal)?;
             }
-            if batch.is_empty() {
-                return Ok(());
+
+            let Some(mut execution) = self.prepare(&revision, &batch, state).await? else {
+                return Ok(postponed);
+            };
+            let Next::RetryWithout(index) = self.execute(&mut execution, &batch, state).await?
+            else {
+                return Ok(postponed);
+            };
+
+            batch.remove(index);
+            state.batch_limit = (batch.len() / 2).max(1);
+            if batch.len() > state.batch_limit {
+                postponed.splice(0..0, batch.split_off(state.batch_limit));
             }
 
-            let plan = match batch.as_slice() {
-                [restore @ Action::Restore(_)] => self.context.make_plan(&revision, restore).await,
-                _ => self.plan(&revision, batch.clone()),
-            };
-            let plan = match plan {
-                Ok(plan) => plan,
-                Err(refusal) => {
-                    return self.record_failure(state, self.paths_of(&batch), None, &refusal);
-                }
-            };
-
-            // Actions may have been frozen since the job started, or the role of the person may have changed.
-            let checked = self
-                .context
-                .check_role()
-                .and_then(|()| self.context.check_plan(&plan));
-            if let Err(refusal) = checked {
-                self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                return Err(refusal.to_string());
-            }
-
-            state.attempts += 1;
-            reach("batch").await;
-            let mut execution = match self.execution(plan, state.attempts).await {
-                Ok(execution) => execution,
-                Err(refusal) => {
-                    return self.record_failure(state, self.paths_of(&batch), None, &refusal);
-                }
-            };
-            let verdict = execution.execute(&self.context).await;
-            let audit_id = &execution.entry.audit_id;
-
-            match verdict {
-                Ok(Ok(commit)) => {
-                    state.consecutive_failures = 0;
-                    state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
-                    self.paths_of(&batch)
-                        .for_each(|path| self.add_committed(path, audit_id, &commit));
-
-                    // Wait for the mirror, because a restore is planned on the result of the previous transaction.
-                    if matches!(
-                        self.job.plan.action,
-                        BulkAction::Delete {} | BulkAction::Restore {}
-                    ) {
-                        let is_mirrored =
-                            |revision: &Revision| execution.is_mirrored(revision, &commit);
-                        let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
-                        self.context.app.stop.run_until_cancelled(waiting).await;
-                    }
-
-                    return Ok(());
-                }
-                Ok(Err(Failure::Refused { refusal, path })) => {
-                    let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
-                        return self.record_failure(
-                            state,
-                            self.paths_of(&batch),
-                            Some(audit_id),
-                            &refusal,
-                        );
-                    };
-
-                    if let Some(target) = batch.remove(index).target() {
-                        self.record_failure(state, [&target.path], Some(audit_id), &refusal)?;
-                    }
-
-                    state.batch_limit = (batch.len() / 2).max(1);
-                    if batch.len() > state.batch_limit {
-                        postponed.splice(0..0, batch.split_off(state.batch_limit));
-                    }
-                    if let Some(touched) = self.revision_after_touch(&execution.plan).await {
-                        revision = touched;
-                    }
-                }
-                Ok(Err(Failure::Unknown { .. } | Failure::Undecidable)) => {
-                    for path in self.paths_of(&batch) {
-                        let detail = Some("the connection was lost; see the audit log".to_owned());
-                        self.job.add_result(result(
-                            path,
-                            BulkOutcome::Unknown,
-                            detail,
-                            Some(audit_id),
-                        ));
-                    }
-
-                    return Err("the outcome of a batch is unknown; see the audit log".to_owned());
-                }
-                // The audit log cannot be written, so the next batch would fail too.
-                Err(refusal) => {
-                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                    return Err(refusal.to_string());
-                }
+            if let Some(touched) = self.revision_after_touch(&execution.plan).await {
+                revision = touched;
             }
         }
+    }
+
+    /// Plans and authorizes one transaction. `None` if the batch is empty or was refused.
+    async fn prepare(
+        &self,
+        revision: &Revision,
+        batch: &[Action],
+        state: &mut RunState,
+    ) -> Result<Option<Execution>, StopReason> {
+        let plan = match batch {
+            [] => return Ok(None),
+            [restore @ Action::Restore(_)] => self.context.make_plan(revision, restore).await,
+            _ => self.plan(revision, batch.to_vec()),
+        };
+
+        let execution = match plan {
+            Ok(plan) => {
+                // Actions may have been frozen since the job started, or the role of the person may have changed.
+                let checked = self.context.check_role();
+                if let Err(refusal) = checked.and_then(|()| self.context.check_plan(&plan)) {
+                    return Err(self.give_up(batch, refusal));
+                }
+
+                state.attempts += 1;
+                reach("batch").await;
+                self.execution(plan, state.attempts).await
+            }
+            Err(refusal) => Err(refusal),
+        };
+
+        if let Err(refusal) = &execution {
+            self.record_failure(state, self.paths_of(batch), None, refusal)?;
+        }
+        Ok(execution.ok())
+    }
+
+    /// Executes one transaction, and records the results that it decides.
+    async fn execute(
+        &self,
+        execution: &mut Execution,
+        batch: &[Action],
+        state: &mut RunState,
+    ) -> Result<Next, StopReason> {
+        // If the audit log cannot be written, the next batch would fail too.
+        let verdict = execution.execute(&self.context).await;
+        let verdict = verdict.map_err(|refusal| self.give_up(batch, refusal))?;
+        let audit_id = &execution.entry.audit_id;
+
+        match verdict {
+            Ok(commit) => {
+                state.consecutive_failures = 0;
+                state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
+
+                for path in self.paths_of(batch) {
+                    self.add_committed(path, audit_id, &commit);
+                }
+                self.wait_for_mirror(execution, &commit).await;
+                Ok(Next::Batch)
+            }
+            Err(Failure::Refused { refusal, path }) => {
+                let index = path.and_then(|path| affected_index(batch, &path));
+                let refused = index.map_or(batch, |index| &batch[index..=index]);
+
+                self.record_failure(state, self.paths_of(refused), Some(audit_id), &refusal)?;
+                Ok(index.map_or(Next::Batch, Next::RetryWithout))
+            }
+            Err(failure @ (Failure::Unknown { .. } | Failure::Undecidable)) => {
+                let detail = match failure {
+                    Failure::Undecidable => AuditDetail::OutcomeUnknowable,
+                    _ => AuditDetail::OutcomePending,
+                };
+
+                for path in self.paths_of(batch) {
+                    let detail = Some(detail.clone());
+                    self.add_result(result(path, BulkOutcome::Unknown, detail, Some(audit_id)));
+                }
+                Err(StopReason::OutcomeUnknown)
+            }
+        }
+    }
+
+    /// A parent is deleted, and a child restored, on the result of the previous transaction.
+    async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
+        if !matches!(
+            self.job.plan.action,
+            BulkAction::Delete {} | BulkAction::Restore {}
+        ) {
+            return;
+        }
+
+        let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, commit);
+        let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
+        self.context.app.stop.run_until_cancelled(waiting).await;
+    }
+
+    /// Records a refusal that the next batches would get too.
+    fn give_up(&self, batch: &[Action], refusal: Refusal) -> StopReason {
+        for path in self.paths_of(batch) {
+            self.add_refused(path, None, &refusal);
+        }
+
+        StopReason::Refused { refusal }
     }
 
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
@@ -258,7 +281,9 @@ impl BulkRun {
         let audit_id = operation_id(self.context.name(), &digests, &key);
         let mut execution =
             Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
+
         execution.entry.job = Some(self.job.plan.digest.clone());
+        execution.entry.detail = approval_detail(&self.attempt);
         if execution.restored.is_empty() {
             execution.entry.path = Some(execution.plan.scope.to_string());
         }
@@ -347,7 +372,7 @@ impl BulkRun {
         paths: impl IntoIterator<Item = &'a ZnodePath>,
         audit_id: Option<&str>,
         refusal: &Refusal,
-    ) -> Result<(), String> {
+    ) -> Result<(), StopReason> {
         paths
             .into_iter()
             .for_each(|path| self.add_refused(path, audit_id, refusal));
@@ -360,10 +385,14 @@ impl BulkRun {
             return Ok(());
         }
 
-        Err(format!(
-            "{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}",
-            refusal.to_string()
-        ))
+        Err(StopReason::RepeatedFailures {
+            count: MAX_CONSECUTIVE_FAILURES,
+            last: refusal.clone(),
+        })
+    }
+
+    fn add_result(&self, result: BulkResult) {
+        self.attempt.operation.results.add(result);
     }
 
     fn add_committed(&self, path: &ZnodePath, audit_id: &str, commit: &Commit) {
@@ -379,20 +408,17 @@ impl BulkRun {
             .iter()
             .find(|(old, _)| old == path)
             .map(|(_, new)| new.clone());
-        let detail = detail.map(|detail| Statement::from(detail).to_string());
         let result = result(path, BulkOutcome::Done, detail, Some(audit_id));
-        self.job.add_result(BulkResult { created, ..result });
+        self.add_result(BulkResult { created, ..result });
     }
 
     fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
-        let result = result(
-            path,
-            refused_outcome(refusal.code),
-            Some(refusal.to_string()),
-            audit_id,
-        );
+        let detail = AuditDetail::Refused {
+            refusal: refusal.clone(),
+        };
+        let result = result(path, refused_outcome(refusal.code), Some(detail), audit_id);
 
-        self.job.add_result(BulkResult {
+        self.add_result(BulkResult {
             code: Some(refusal.code),
             ..result
         });
@@ -402,7 +428,7 @@ impl BulkRun {
 fn result(
     path: &ZnodePath,
     outcome: BulkOutcome,
-    detail: Option<String>,
+    detail: Option<AuditDetail>,
     id: Option<&str>,
 ) -> BulkResult {
     let audit_id = id.map(str::to_owned);
@@ -410,7 +436,7 @@ fn result(
         path: path.clone(),
         outcome,
         code: None,
-        detail,
+        detail: detail.map(Statement::from),
         created: None,
         audit_id,
     }

@@ -110,7 +110,6 @@ fact!(
         ConsoleAccess,
         InvalidJson,
         TtlSupport,
-        NeedsApproval,
     }
 );
 

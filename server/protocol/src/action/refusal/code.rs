@@ -81,7 +81,7 @@ pub enum RefusalCode {
     NothingKept,
     /// The recipe does not allow it. The detail says why.
     NotAllowed,
-    /// The plan does not exist or has expired after two minutes.
+    /// The plan or the operation does not exist or has expired.
     UnknownPlan,
     /// The plan has changed. The new one is in the answer.
     PlanChanged,

@@ -150,6 +150,5 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::ConsoleAccess,
         Warning::InvalidJson,
         Warning::TtlSupport,
-        Warning::NeedsApproval,
     ]
 }

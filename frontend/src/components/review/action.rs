@@ -1,0 +1,137 @@
+//! A single action in the review dialog.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::{ExecutionResult, GiveBack, Restore};
+use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
+use zooscope_protocol::{Action, Outcome};
+
+use super::plan_view::{details, holds_now, summary};
+use super::target::{replan_on_change, successor};
+use super::{Content, Dialog};
+use crate::browser::focus_without_scrolling;
+use crate::components::{button, dynamic, result_panel};
+use crate::state::{ActionReview, Review, Stage, ViewHandle};
+use crate::text;
+
+pub(super) fn content(dialog: Dialog, review: ActionReview) -> Content {
+    let review = StoredValue::new(review);
+    let target = replan_on_change(review, dialog.stage, move || dialog.plan());
+
+    let result = move || match &*dialog.stage.read() {
+        Stage::Finished(result) => Some(result_view(dialog, review, target, result)),
+        _ => None,
+    };
+
+    Content {
+        plan: Box::new(move || plan_view(dialog, review, target)),
+        result: dynamic(result).into_any(),
+        replacement: Callback::new(move |()| match *dialog.stage.read_untracked() {
+            // The new holder needs a new review.
+            Stage::Gone(_) => successor(target, review.get_value()).map(Review::Action),
+            _ => alternative(review.get_value()),
+        }),
+    }
+}
+
+fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHandle) -> AnyView {
+    let stage = dialog.stage;
+    let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.as_action().cloned());
+    let is_gone = Memo::new(move |_| matches!(*stage.read(), Stage::Gone(_)));
+
+    let summary = move || {
+        let plan = plan.read();
+        Some(summary(
+            target,
+            &review.read_value(),
+            plan.as_ref()?,
+            is_gone,
+        ))
+    };
+
+    let is_revoke = matches!(review.read_value().action, Action::Revoke(_));
+    let waiting_for_holder = move || {
+        (is_revoke && matches!(*stage.read(), Stage::Working(_)))
+            .then(|| view! { <p class="soft" role="status">{text::WAITING_FOR_HOLDER}</p> })
+    };
+
+    view! {
+        {dynamic(summary)}
+        {details(stage, review, plan, dialog.has_changed)}
+        {dynamic(waiting_for_holder)}
+    }
+    .into_any()
+}
+
+/// The review that achieves the goal of a refused action in another way.
+fn alternative(review: ActionReview) -> Option<Review> {
+    match review.action {
+        Action::GiveBack(action) => {
+            let action = Action::GiveBack(GiveBack {
+                force: true,
+                ..action
+            });
+            Some(Review::Action(ActionReview { action, ..review }))
+        }
+        Action::DeleteTree(tree) => {
+            let scope = tree.path.clone();
+            let request = BulkRequest {
+                action: BulkAction::Delete {},
+                select: Selection::Tree(SelectedTree { tree }),
+            };
+            Some(Review::new_job(review.cluster, scope, request))
+        }
+        _ => None,
+    }
+}
+
+fn result_view(
+    dialog: Dialog,
+    review: StoredValue<ActionReview>,
+    target: ViewHandle,
+    result: &ExecutionResult,
+) -> AnyView {
+    let close_button = NodeRef::new();
+    focus_without_scrolling(close_button);
+
+    let can_undo = result.outcome == Outcome::Done
+        && matches!(
+            review.read_value().action,
+            Action::Delete(_) | Action::DeleteTree(_) | Action::SetData(_)
+        );
+
+    let audit_id = result.audit_id.clone();
+    let undo = move || {
+        let audit_id = audit_id.clone();
+        dialog.replace(Some(Review::Action(ActionReview {
+            action: Action::Restore(Restore { audit_id }),
+            seen: None,
+            ..review.get_value()
+        })));
+    };
+
+    view! {
+        <div class="sheet-read">
+            {result_panel(result, move || result_text(&review.read_value(), target))}
+            <div class="sheet-actions">
+                <button type="button" class="button solid" data-testid="plan-close" node_ref=close_button on:click=move |_| dialog.close()>
+                    "Close"
+                </button>
+                {can_undo.then(|| button("plan-undo", "Undo…", undo))}
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// After a release, the live view tells who holds the lock now. Reactive.
+fn result_text(review: &ActionReview, target: ViewHandle) -> String {
+    let holders = match (&review.action, &review.seen) {
+        (Action::Release(_), Some(released)) => holds_now(target, released),
+        _ => None,
+    };
+
+    holders.unwrap_or_else(|| {
+        let message = text::result_message(review.action.kind(), &review.target_name());
+        format!("{message}.")
+    })
+}

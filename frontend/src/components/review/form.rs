@@ -1,0 +1,242 @@
+//! The form that executes a plan, or requests its approval.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::operation::{OperationPlan, OperationPlanBody, OperationState};
+
+use super::Dialog;
+use crate::components::{button, dynamic, focus_field_on_mount, is_reason_missing, when};
+use crate::state::{ClusterState, Stage};
+use crate::text;
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct ConfirmFields {
+    pub(super) reason: RwSignal<String>,
+    pub(super) ticket: RwSignal<String>,
+    pub(super) confirmation: RwSignal<String>,
+}
+
+impl ConfirmFields {
+    /// Names the input that the plan still needs. Reactive.
+    fn missing_input(self, plan: &OperationPlanBody) -> Option<String> {
+        if is_reason_missing(self.reason) {
+            return Some("Enter a reason.".to_owned());
+        }
+        if !plan.requirements.tickets.is_empty() && self.ticket.read().trim().is_empty() {
+            return Some("Enter a ticket.".to_owned());
+        }
+
+        let confirmation = plan.confirmation()?;
+        let typed = self.confirmation.read();
+        (!confirmation.accepts(&typed))
+            .then(|| text::needs_confirm(&confirmation.expected, typed.trim().is_empty()))
+    }
+
+    pub(super) fn request(self, idempotency_key: String) -> ExecuteRequest {
+        let value = |field: RwSignal<String>| field.read_untracked().trim().to_owned();
+
+        ExecuteRequest {
+            reason: value(self.reason),
+            idempotency_key,
+            confirm: value(self.confirmation),
+            ticket: Some(value(self.ticket)).filter(|ticket| !ticket.is_empty()),
+        }
+    }
+}
+
+/// All of these are reactive.
+impl Dialog {
+    fn approval_state(self) -> Option<OperationState> {
+        self.approval.read().as_ref().map(|request| request.state)
+    }
+
+    fn is_working(self) -> bool {
+        matches!(*self.stage.read(), Stage::Working(_))
+    }
+
+    fn needs_approval(self) -> bool {
+        let plan = self.shown_plan.read();
+        let is_required = plan
+            .as_ref()
+            .is_some_and(|plan| plan.requirements.approvals > 0);
+
+        is_required && self.approval_state() != Some(OperationState::Approved)
+    }
+
+    /// `None` if the plan can be executed. Empty if the dialog shows the reason elsewhere.
+    fn disabled_reason(self, cluster: ClusterState) -> Option<String> {
+        if self.has_changed.get() {
+            return Some("Review the change first.".to_owned());
+        }
+
+        let stage = self.stage.read();
+        let Stage::Ready(plan) = &*stage else {
+            return Some(String::new());
+        };
+
+        let own_reason = || match self.approval_state() {
+            Some(OperationState::Waiting) => Some("Not approved yet.".to_owned()),
+            Some(OperationState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
+            _ => self.fields.missing_input(plan),
+        };
+        cluster.disabled_reason.get().or_else(own_reason)
+    }
+
+    fn button_label(self) -> String {
+        if self.is_working() {
+            return "Working…".to_owned();
+        }
+        if self.needs_approval() {
+            return "Ask for approval".to_owned();
+        }
+
+        match self.shown_plan.read().as_ref().map(|body| &body.plan) {
+            Some(OperationPlan::Action(plan)) => {
+                text::review_title(plan.action.kind()).1.to_owned()
+            }
+            Some(OperationPlan::Job(plan)) => text::bulk_button(&plan.action, plan.count),
+            None => String::new(),
+        }
+    }
+}
+
+pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    let disabled_reason = Memo::new(move |_| dialog.disabled_reason(cluster));
+
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if disabled_reason.with_untracked(Option::is_none) {
+            dialog.execute();
+        }
+    };
+
+    let confirmation =
+        Memo::new(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
+    let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
+
+    let is_destructive = text::is_destructive(dialog.review.read_value().kind());
+
+    view! {
+        <form class="sheet-form" on:submit=submit>
+            <div class="answers">{reason_and_ticket(dialog)} {dynamic(confirmation)}</div>
+            {notes(dialog)}
+            <div class="sheet-actions">
+                <button
+                    type="submit"
+                    class=if is_destructive { "button danger" } else { "button solid" }
+                    data-testid="plan-execute"
+                    prop:disabled=move || disabled_reason.with(Option::is_some)
+                >
+                    {dynamic(move || dialog.button_label())}
+                </button>
+                {button("plan-cancel", "Cancel", move || dialog.close())}
+                <span class="soft disabled-reason" aria-live="polite" data-testid="plan-missing">
+                    {dynamic(move || disabled_reason.get())}
+                </span>
+            </div>
+        </form>
+    }
+    .into_any()
+}
+
+fn reason_and_ticket(dialog: Dialog) -> AnyView {
+    let ConfirmFields { reason, ticket, .. } = dialog.fields;
+
+    let reason_field = NodeRef::new();
+    focus_field_on_mount(reason_field);
+
+    // An approval is valid only for its reason and ticket.
+    let is_read_only = move || {
+        matches!(
+            dialog.approval_state(),
+            Some(OperationState::Waiting | OperationState::Approved)
+        )
+    };
+
+    let ticket_pattern = Memo::new(move |_| {
+        let plan = dialog.shown_plan.read();
+        let patterns = &plan.as_ref()?.requirements.tickets;
+        (!patterns.is_empty()).then(|| patterns.join(" and "))
+    });
+    let needs_ticket = move || ticket_pattern.with(Option::is_some);
+
+    view! {
+        <label>
+            <span>"Reason, for the audit log"</span>
+            <input
+                autocomplete="off"
+                maxlength="500"
+                required=true
+                placeholder="Why are you doing this?"
+                node_ref=reason_field
+                data-testid="plan-reason"
+                bind:value=reason
+                prop:readOnly=is_read_only
+            />
+        </label>
+        <label>
+            <span>{dynamic(move || if needs_ticket() { "Ticket" } else { "Ticket (optional)" })}</span>
+            <input
+                autocomplete="off"
+                spellcheck="false"
+                maxlength="100"
+                placeholder=move || ticket_pattern.get()
+                data-testid="plan-ticket"
+                prop:required=needs_ticket
+                bind:value=ticket
+                prop:readOnly=is_read_only
+            />
+        </label>
+    }
+    .into_any()
+}
+
+fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
+    let typed = dialog.fields.confirmation;
+
+    view! {
+        <label class="wide" title=confirmation.what.to_string()>
+            <span>"Type " <code class="expected">{confirmation.expected}</code> " to confirm"</span>
+            <input
+                class="mono"
+                autocomplete="off"
+                autocapitalize="off"
+                spellcheck="false"
+                required=true
+                data-testid="plan-confirm"
+                bind:value=typed
+                prop:disabled=move || !matches!(*dialog.stage.read(), Stage::Ready(_))
+            />
+        </label>
+    }
+    .into_any()
+}
+
+/// Announces an approval and a step-up before the user is asked for them.
+fn notes(dialog: Dialog) -> AnyView {
+    let will_request = move || {
+        dialog.needs_approval() && dialog.approval_state().is_none() && !dialog.is_working()
+    };
+
+    let approval = || {
+        view! {
+            <p class="aside" data-testid="plan-needs-another">
+                <span class="strong">"Approval by a second person required"</span> ". " {text::NEEDS_ANOTHER_BODY}
+            </p>
+        }
+    };
+
+    let needs_step_up = move || {
+        let plan = dialog.shown_plan.read();
+        plan.as_ref()
+            .is_some_and(|plan| plan.requirements.step_up_ms.is_some())
+    };
+
+    let step_up = || {
+        view! { <p class="quiet" data-testid="plan-needs-proof">"You will be asked to confirm your identity."</p> }
+    };
+
+    view! { {when(will_request, approval)} {when(needs_step_up, step_up)} }.into_any()
+}

@@ -1,0 +1,270 @@
+//! A bulk job in the review dialog: first its plan, then its progress from the stream.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::ExcludedZnode;
+use zooscope_protocol::bulk::{
+    BulkAction, BulkOutcome, BulkPlan, BulkProgress, BulkRequest, BulkResult, BulkState,
+    SelectedJob, Selection,
+};
+use zooscope_protocol::operation::{Operation, OperationPlan};
+use zooscope_protocol::{AclEntry, ActionKind, View};
+
+use super::{Content, Dialog};
+use crate::components::{
+    button, dialog_section, dynamic, level_mark, prose, sentences, skeleton, warning_list, when,
+};
+use crate::format::{Level, escape_invisible, format_number, json_name};
+use crate::router::{Page, Route};
+use crate::state::{
+    ConnectionState, JobReview, Review, Stage, Stream, Toasts, ViewHandle, use_cluster_view,
+};
+use crate::{api, text};
+
+const MAX_EXCLUDED_SHOWN: usize = 200;
+
+pub(super) fn content(dialog: Dialog, review: JobReview) -> Content {
+    let plan = move || match &dialog.shown_plan.read().as_ref()?.plan {
+        OperationPlan::Job(plan) => Some(job_plan(plan)),
+        OperationPlan::Action(_) => None,
+    };
+
+    let started = Memo::new(move |_| match &*dialog.stage.read() {
+        Stage::Started(id) => Some(id.clone()),
+        _ => None,
+    });
+
+    let shown_job = dialog.reviews.shown_job;
+    Effect::new(move || shown_job.set(started.get()));
+    on_cleanup(move || shown_job.set(None));
+
+    let progress = move || {
+        let id = started.get()?;
+        Some(untrack(|| {
+            progress_view(dialog, review.cluster.clone(), id)
+        }))
+    };
+
+    Content {
+        plan: Box::new(move || dynamic(plan).into_any()),
+        result: dynamic(progress).into_any(),
+        replacement: Callback::new(|()| None),
+    }
+}
+
+pub(crate) fn job_plan(plan: &BulkPlan) -> AnyView {
+    let unit = match plan.action {
+        BulkAction::Delete {} | BulkAction::SetAcl { .. } => "Znodes",
+        BulkAction::Restore {} => "Transactions",
+        _ => "Items",
+    };
+
+    view! {
+        <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=plan.count.to_string()>
+            <dt>{unit}</dt>
+            <dd class="num strong">{format_number(plan.count.into())}</dd>
+            <dt>"Batches"</dt>
+            <dd class="num">{format_number(plan.batches.into())}</dd>
+            {new_acl(&plan.action)}
+        </dl>
+        {(plan.refused_count > 0).then(|| skipped_items(plan))}
+        {dialog_section("Effects", sentences(&plan.effects, "effects"))}
+        {warning_list(&plan.warnings)}
+    }
+    .into_any()
+}
+
+/// An approver has not seen the editor in which the ACL was made.
+fn new_acl(action: &BulkAction) -> Option<AnyView> {
+    let BulkAction::SetAcl { acl, .. } = action else {
+        return None;
+    };
+
+    let entry = |entry: &AclEntry| {
+        let grantee = text::grantee(&entry.scheme, &entry.id);
+        view! { <p>{format!("{grantee} · {}", text::permissions(entry.permissions))}</p> }
+    };
+    Some(view! { <dt>"New ACL"</dt><dd>{acl.iter().map(entry).collect_view()}</dd> }.into_any())
+}
+
+fn skipped_items(plan: &BulkPlan) -> AnyView {
+    let item = |excluded: &ExcludedZnode| {
+        let path = excluded.path.to_string();
+        view! {
+            <li data-path=path.clone()>
+                <span class="mono" title=path.clone()>{escape_invisible(excluded.path.name())}</span>
+                " " <span class="soft">{prose(&excluded.refusal.to_string())}</span>
+            </li>
+        }
+    };
+
+    let shown = plan.refused.iter().take(MAX_EXCLUDED_SHOWN);
+    let more = plan.refused_count.saturating_sub(shown.len() as u32);
+
+    view! {
+        <details class="left-out" open=true data-testid="bulk-left-out">
+            <summary>"Skipped " <span class="num">{format_number(plan.refused_count.into())}</span></summary>
+            <ul>{shown.map(item).collect_view()}</ul>
+            {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}
+        </details>
+    }
+    .into_any()
+}
+
+fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
+    let subscription = (cluster.clone(), View::Operations { id: Some(id) });
+    let view = use_cluster_view(move || Some(subscription.clone()));
+
+    let job = view.select(|jobs: &Vec<Operation>| jobs.first().cloned());
+    let progress = Memo::new(move |_| job.read().as_ref()?.progress.clone());
+    let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
+
+    let buttons = move || {
+        let state = state.get();
+        untrack(|| buttons(dialog, job.get(), state))
+    };
+
+    let rows = Memo::new(move |_| progress.read().as_ref().map(|job| job.results.clone()));
+    let results = move || Some(result_list(&cluster, rows.read().as_ref()?));
+
+    let footnote = move || {
+        let progress = progress.read();
+        let progress = progress.as_ref()?;
+        let processed = progress.count.saturating_sub(progress.left);
+
+        (processed as usize > progress.results.len())
+            .then(|| view! { <p class="footnote">{text::shown_of(progress.results.len(), processed)}</p> })
+    };
+
+    view! {
+        <div class="sheet-read">
+            <section class="bulk-progress" data-testid="bulk-progress" data-state=move || state.get().map(|state| json_name(&state))>
+                {when(move || view.with(|content| content.is_none()), || skeleton(3))}
+                {when(move || state.get().is_some(), move || job_figures(progress))}
+                {dynamic(move || interruption(view, progress))}
+                <div class="sheet-actions">{dynamic(buttons)}</div>
+            </section>
+            {dialog_section("Results", view! { {dynamic(results)} {dynamic(footnote)} })}
+        </div>
+    }
+    .into_any()
+}
+
+/// The state of a job, a bar, and the number of items for each outcome.
+pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
+    let read = move |field: fn(&BulkProgress) -> u32| progress.read().as_ref().map_or(0, field);
+
+    let figure = move |name: &'static str, testid: &'static str, field| {
+        let value = dynamic(move || format_number(read(field).into()));
+        view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
+    };
+
+    let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
+    let count = move || read(|job| job.count).to_string();
+    let processed = move || f64::from(read(|job| job.count.saturating_sub(job.left)));
+
+    view! {
+        <p class="strong" role="status">{dynamic(move || state.get().map(text::bulk_state))}</p>
+        <progress max=count prop:value=processed aria-label="Progress"></progress>
+        <dl class="figures">
+            {figure("Done", "bulk-done", |job| job.done)}
+            {figure("Changed in the meantime", "bulk-changed", |job| job.changed)}
+            {figure("Failed", "bulk-failed", |job| job.failed)}
+            {figure("Unknown", "bulk-unknown", |job| job.unknown)}
+            {figure("Remaining", "bulk-to-do", |job| job.left)}
+        </dl>
+    }
+    .into_any()
+}
+
+/// Says why the job has ended early, or why its progress is not up to date. Reactive.
+fn interruption(view: ViewHandle, progress: Memo<Option<BulkProgress>>) -> Option<AnyView> {
+    let is_connected = expect_context::<Stream>().connection.get() == ConnectionState::Open;
+
+    let text = match &*progress.read() {
+        Some(progress) if progress.is_finished() => {
+            text::as_sentence(&progress.stop_reason.as_ref()?.to_string())
+        }
+        _ if !is_connected => "Connection lost. Trying again.".to_owned(),
+        None if view.with(|content| content.is_some()) => text::BULK_JOB_UNKNOWN.to_owned(),
+        _ => view.refusal()?,
+    };
+
+    Some(
+        view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(&text)}</p> }
+            .into_any(),
+    )
+}
+
+fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<BulkState>) -> AnyView {
+    let close = || button("plan-close", "Close", move || dialog.close());
+    let Some(job) = job else {
+        return close();
+    };
+
+    if matches!(state, Some(BulkState::Running | BulkState::Stopping)) {
+        return stop_button(job, state == Some(BulkState::Stopping));
+    }
+
+    let can_undo = matches!(job.kind, ActionKind::Delete | ActionKind::SetAcl)
+        && job.progress.as_ref().is_some_and(|job| job.done > 0);
+
+    let undo = move || {
+        let job = job.clone();
+        let request = BulkRequest {
+            action: BulkAction::Restore {},
+            select: Selection::Job(SelectedJob { job: job.digest }),
+        };
+        dialog.replace(Some(Review::new_job(job.cluster, job.scope, request)));
+    };
+
+    view! { {close()} {can_undo.then(|| button("plan-undo", "Undo…", undo))} }.into_any()
+}
+
+fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
+    let toasts = expect_context::<Toasts>();
+
+    let stop = move |_| {
+        let job = job.clone();
+        toasts.run(async move { api::stop_job(&job).await });
+    };
+
+    view! {
+        <button type="button" class="button" data-testid="bulk-stop" disabled=is_stopping on:click=stop>
+            {if is_stopping { "Stopping…" } else { "Stop" }}
+        </button>
+        <span class="soft">"You can close this dialog. The job continues."</span>
+    }
+    .into_any()
+}
+
+fn result_list(cluster: &str, results: &[BulkResult]) -> AnyView {
+    let rows = results.iter().map(|result| result_row(cluster, result));
+    view! { <ul class="bulk-results">{rows.collect_view()}</ul> }.into_any()
+}
+
+fn result_row(cluster: &str, result: &BulkResult) -> AnyView {
+    let level = match result.outcome {
+        BulkOutcome::Done => Level::Ok,
+        BulkOutcome::Changed => Level::Info,
+        BulkOutcome::Failed => Level::Warn,
+        BulkOutcome::Unknown => Level::Critical,
+    };
+
+    let entry = result.audit_id.clone().map(|id| {
+        let href = Route::new(cluster, Page::Audit(Some(id))).href();
+        view! { <a class="link" href=href>"Audit"</a> }
+    });
+
+    let detail = result.detail.as_ref();
+    let detail = detail.map(|detail| view! { ": " {prose(&detail.to_string())} });
+
+    view! {
+        <li data-testid="bulk-result" data-path=result.path.to_string()>
+            {level_mark(level)}
+            <span class="mono cut" title=result.path.to_string()>{escape_invisible(result.path.name())}</span>
+            <span class="grow soft">{text::bulk_outcome(result.outcome)} {detail}</span>
+            {entry}
+        </li>
+    }
+    .into_any()
+}

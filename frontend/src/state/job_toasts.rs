@@ -1,0 +1,101 @@
+//! Toasts about bulk jobs whose dialog is closed. The jobs run in the console either way.
+
+use leptos::prelude::*;
+use zooscope_protocol::operation::{Operation, OperationState};
+
+use crate::format::Level;
+use crate::router::Router;
+use crate::state::{Operations, Review, Reviews, Toasts};
+use crate::text;
+
+/// A job that the user wants to hear about when it ends.
+struct FollowedJob {
+    id: String,
+    /// The toast that says that it is running.
+    toast: Option<u32>,
+}
+
+/// Follows the jobs that were running when the cluster was opened, and those that the review dialog has shown.
+pub(crate) fn show_job_toasts(
+    operations: Operations,
+    reviews: Reviews,
+    router: Router,
+    toasts: Toasts,
+) {
+    let followed = StoredValue::new(Vec::<FollowedJob>::new());
+    let follow = move |id: String| {
+        let mut followed = followed.write_value();
+        if followed.iter().all(|job| job.id != id) {
+            followed.push(FollowedJob { id, toast: None });
+        }
+    };
+
+    Effect::new(move |known_cluster: Option<Option<String>>| {
+        let cluster = router.cluster();
+        operations.all.read().as_ref()?;
+
+        if known_cluster.flatten().as_ref() != Some(&cluster) {
+            let is_running_here =
+                |job: &Operation| job.cluster == cluster && job.state == OperationState::Running;
+            for job in operations.matching(&is_running_here) {
+                follow(job.id);
+            }
+        }
+
+        let shown = reviews.shown_job.get();
+        if let Some(id) = shown.clone() {
+            follow(id);
+        }
+
+        followed.write_value().retain_mut(|job| {
+            let current = operations.get(&job.id);
+            if shown.as_ref() == Some(&job.id) {
+                job.dismiss(toasts);
+                return current.is_none_or(|job| job.state == OperationState::Running);
+            }
+
+            job.announce(current, reviews, toasts)
+        });
+
+        Some(cluster)
+    });
+}
+
+impl FollowedJob {
+    fn dismiss(&mut self, toasts: Toasts) {
+        if let Some(toast) = self.toast.take() {
+            toasts.dismiss(toast);
+        }
+    }
+
+    /// Returns whether the job must still be followed.
+    fn announce(&mut self, current: Option<Operation>, reviews: Reviews, toasts: Toasts) -> bool {
+        let Some(job) = current else {
+            self.dismiss(toasts);
+            toasts.show_message(Level::Warn, text::BULK_JOB_UNKNOWN.to_owned());
+            return false;
+        };
+
+        // The answer to the execution can arrive before the stream has the start.
+        let Some(progress) = &job.progress else {
+            return true;
+        };
+
+        let level = if !progress.is_finished() {
+            Level::Info
+        } else if progress.done == progress.count {
+            Level::Ok
+        } else {
+            Level::Warn
+        };
+
+        if progress.is_finished() || self.toast.is_none() {
+            self.dismiss(toasts);
+
+            let message = text::bulk_toast(&job, progress);
+            self.toast = Some(reviews.toast_with_review(level, message, Review::of_job(&job)));
+        }
+
+        !progress.is_finished()
+    }
+}

@@ -1,0 +1,68 @@
+//! Requests for approval and bulk jobs of all clusters, from the stream.
+
+use leptos::prelude::*;
+use zooscope_protocol::View;
+use zooscope_protocol::operation::{Operation, OperationState};
+
+use crate::state::{Clock, CurrentUser, ViewHandle, use_view};
+
+/// All methods are reactive.
+#[derive(Clone, Copy)]
+pub(crate) struct Operations {
+    view: ViewHandle,
+    /// The newest first, without expired requests. `None` until the stream has sent them.
+    pub(crate) all: Memo<Option<Vec<Operation>>>,
+    user: CurrentUser,
+}
+
+impl Operations {
+    pub(crate) fn follow(user: CurrentUser, clock: Clock) -> Self {
+        let view = use_view(|| View::Operations { id: None });
+
+        let all = Memo::new(move |_| {
+            let mut all = view.read(Vec::<Operation>::clone)?;
+            let now = clock.present();
+
+            all.retain(|operation| !operation.is_request() || operation.expires > now);
+            all.sort_by_key(|operation| std::cmp::Reverse(operation.requested_at));
+            Some(all)
+        });
+
+        Self { view, all, user }
+    }
+
+    /// Why the server has refused to send them.
+    pub(crate) fn refusal(self) -> Option<String> {
+        self.view.refusal()
+    }
+
+    pub(crate) fn matching(self, matches: &dyn Fn(&Operation) -> bool) -> Vec<Operation> {
+        let all = self.all.read();
+        let all = all.iter().flatten();
+        all.filter(|operation| matches(operation))
+            .cloned()
+            .collect()
+    }
+
+    pub(crate) fn get(self, id: &str) -> Option<Operation> {
+        self.matching(&|operation| operation.id == id).pop()
+    }
+
+    pub(crate) fn is_own(self, operation: &Operation) -> bool {
+        self.user
+            .with(|session| session.subject == operation.requested_by_subject)
+            .unwrap_or(false)
+    }
+
+    /// Counts the requests of others that the user may decide, and own ones that were approved.
+    pub(crate) fn pending_count(self) -> usize {
+        let is_approver = self.user.with(|session| session.approver).unwrap_or(false);
+
+        let pending = self.matching(&|operation| match operation.state {
+            OperationState::Waiting => is_approver && !self.is_own(operation),
+            OperationState::Approved => self.is_own(operation),
+            _ => false,
+        });
+        pending.len()
+    }
+}

@@ -1,0 +1,42 @@
+//! Why an operation cannot be planned, approved, started or stopped.
+
+use crate::action::Prompt;
+use crate::fact::{FactPath, Verbatim};
+use crate::{Refusal, Role};
+
+reasons!(
+    #[code(OperationRefusalKind)]
+    /// Why an operation cannot be planned, approved, started or stopped.
+    pub enum OperationRefusal {
+        KeeperIsReadOnly => ReadOnly,
+        RoleLost { user: Verbatim, role: Role } => Forbidden,
+        ReplacesMaskedData => Forbidden,
+        InvalidKey => BadRequest,
+        InvalidTicket => BadRequest,
+        WrongConfirmation { prompt: Prompt } => NotConfirmed,
+        PlanMissing => UnknownPlan,
+        OperationMissing => UnknownPlan,
+        KeyOfOtherPlan => BadRequest,
+        KeyInUse => Running,
+        RequestMissing => NoApproval,
+        RequestOutdated => Changed,
+        RequestRejected { by: Verbatim, reason: Option<Verbatim> } => Rejected,
+        AlreadyDecided { by: Verbatim } => Changed,
+        OtherPlanReviewed => Changed,
+        OwnRequest => Forbidden,
+        NotApprover => Forbidden,
+        DecisionReasonTooLong => BadRequest,
+        TooManyRequests => TooMany,
+        UnsupportedSelection => BadRequest,
+        EmptySelection => BadRequest,
+        TargetSelectedTwice => BadRequest,
+        TooManyItems { max: u64 } => TooMany,
+        /// `refusal` is the reason for the `first` item.
+        AllItemsRefused { first: FactPath, refusal: Refusal } => refusal.code,
+        JobNotLogged => NothingKept,
+        TooManyJobs { max: u32 } => TooMany,
+        JobAlreadyStarted => BadRequest,
+        JobNotStarted => Changed,
+        StopNeedsOperator => Forbidden,
+    }
+);

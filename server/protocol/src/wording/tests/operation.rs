@@ -1,0 +1,85 @@
+use super::refusal::assert_refusals;
+use super::{assert_sentences, path};
+use crate::action::Prompt;
+use crate::action::refusal::{ExecutionRefusal, OperationRefusal};
+use crate::bulk::StopReason;
+use crate::fact::Verbatim;
+use crate::{Refusal, Role};
+
+fn cause() -> Refusal {
+    let path = path("jobs/entry-0000000003");
+    ExecutionRefusal::ReadPermissionNeeded { path }.into()
+}
+
+#[test]
+fn operation_refusals() {
+    use OperationRefusal::*;
+
+    let user = || Verbatim::new("ann");
+    let examples = vec![
+        KeeperIsReadOnly,
+        RoleLost {
+            user: user(),
+            role: Role::Operator,
+        },
+        ReplacesMaskedData,
+        InvalidKey,
+        InvalidTicket,
+        WrongConfirmation {
+            prompt: Prompt::LockName,
+        },
+        PlanMissing,
+        OperationMissing,
+        KeyOfOtherPlan,
+        KeyInUse,
+        RequestMissing,
+        RequestOutdated,
+        RequestRejected {
+            by: user(),
+            reason: None,
+        },
+        RequestRejected {
+            by: user(),
+            reason: Some(Verbatim::new("call the team first")),
+        },
+        AlreadyDecided { by: user() },
+        OtherPlanReviewed,
+        OwnRequest,
+        NotApprover,
+        DecisionReasonTooLong,
+        TooManyRequests,
+        UnsupportedSelection,
+        EmptySelection,
+        TargetSelectedTwice,
+        TooManyItems { max: 10_000 },
+        AllItemsRefused {
+            first: path("jobs/entry-0000000003"),
+            refusal: cause(),
+        },
+        JobNotLogged,
+        TooManyJobs { max: 4 },
+        JobAlreadyStarted,
+        JobNotStarted,
+        StopNeedsOperator,
+    ];
+
+    assert_refusals("operation_refusal", examples);
+}
+
+#[test]
+fn stop_reasons() {
+    let examples = vec![
+        StopReason::StoppedByUser,
+        StopReason::ConsoleStopped,
+        StopReason::NotLive,
+        StopReason::OutcomeUnknown,
+        StopReason::Refused { refusal: cause() },
+        StopReason::RepeatedFailures {
+            count: 3,
+            last: cause(),
+        },
+        StopReason::Crashed,
+    ];
+
+    assert_sentences("stop_reason", examples);
+}

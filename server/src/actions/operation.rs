@@ -1,0 +1,174 @@
+//! An operation: a reviewed plan of one user, with its state.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::api::Requirements;
+use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
+
+use super::bulk::{BulkJob, JobResults};
+use super::state::State;
+use crate::auth::{Permission, Principal, permission};
+use crate::clock;
+use crate::secret::random_id;
+
+const ACTION_LIFETIME: Duration = Duration::from_secs(120);
+const JOB_LIFETIME: Duration = Duration::from_secs(300);
+/// How long a request can be approved and executed.
+pub(super) const REQUEST_LIFETIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Clone)]
+pub(super) struct Operation {
+    pub(super) id: String,
+    pub(super) cluster: String,
+    /// The subject of the only user who can execute it.
+    pub(super) owner: String,
+    pub(super) owner_name: String,
+    pub(super) digest: String,
+    pub(super) kind: ActionKind,
+    pub(super) scope: ZnodePath,
+    /// A finished action drops its plan, which can contain a megabyte of data.
+    pub(super) plan: Option<ReviewedPlan>,
+    /// Stays empty for a single action.
+    pub(super) results: Arc<JobResults>,
+    pub(super) state: State,
+    pub(super) lifetime: Lifetime,
+}
+
+/// Not redacted.
+#[derive(Debug, Clone)]
+pub(super) enum ReviewedPlan {
+    Action(Arc<Plan>, Requirements),
+    Job(Arc<BulkJob>),
+}
+
+/// The time in which an operation can be started.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lifetime {
+    /// Decides, because the wall clock can jump.
+    pub(super) deadline: Instant,
+    pub(super) since: Timestamp,
+    pub(super) until: Timestamp,
+}
+
+impl Operation {
+    pub(super) fn new(owner: &Principal, cluster: &str, plan: ReviewedPlan) -> Self {
+        let (digest, kind, scope) = match &plan {
+            ReviewedPlan::Action(plan, _) => (&plan.digest, plan.action.kind(), &plan.scope),
+            ReviewedPlan::Job(job) => (&job.plan.digest, job.plan.action.kind(), &job.plan.scope),
+        };
+
+        Self {
+            id: random_id(),
+            cluster: cluster.to_owned(),
+            owner: owner.subject.clone(),
+            owner_name: owner.name.clone(),
+            digest: digest.clone(),
+            kind,
+            scope: scope.clone(),
+            results: Arc::default(),
+            state: State::Planned,
+            lifetime: plan.lifetime(),
+            plan: Some(plan),
+        }
+    }
+
+    /// A new operation for the same plan, which expires no later than this one. `None` without a plan.
+    pub(super) fn planned_again(&self) -> Option<Self> {
+        Some(Self {
+            id: random_id(),
+            results: Arc::default(),
+            state: State::Planned,
+            lifetime: self.plan.as_ref()?.lifetime().min(self.lifetime),
+            ..self.clone()
+        })
+    }
+
+    pub(super) fn job(&self) -> Option<&BulkJob> {
+        match &self.plan {
+            Some(ReviewedPlan::Job(job)) => Some(job),
+            _ => None,
+        }
+    }
+
+    /// Whether both belong to the same user and execute the same plan.
+    pub(super) fn has_same_plan(&self, other: &Self) -> bool {
+        self.digest == other.digest && self.owner == other.owner && self.cluster == other.cluster
+    }
+
+    pub(super) fn is_started_job(&self) -> bool {
+        self.job().is_some() && self.state.run().is_some()
+    }
+
+    /// Whether it concerns other users too, so that lists and the stream contain it.
+    pub(super) fn is_listed(&self) -> bool {
+        self.state.is_request() || self.is_started_job()
+    }
+}
+
+impl ReviewedPlan {
+    pub(super) fn permissions(&self) -> BTreeSet<Permission> {
+        match self {
+            Self::Action(plan, _) => Permission::for_action(&plan.action),
+            Self::Job(job) => job.permissions(),
+        }
+    }
+
+    pub(super) fn affected_paths(&self) -> Cow<'_, BTreeSet<ZnodePath>> {
+        match self {
+            Self::Action(plan, _) => Cow::Owned(permission::affected_paths(plan)),
+            Self::Job(job) => Cow::Borrowed(&job.affected_paths),
+        }
+    }
+
+    /// The znode that the audit log names if the execution is denied.
+    pub(super) fn path(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::Action(plan, _) => plan.action.path(),
+            Self::Job(job) => Some(&job.plan.scope),
+        }
+    }
+
+    pub(super) fn confirmation(&self) -> &Confirmation {
+        match self {
+            Self::Action(plan, _) => &plan.confirm,
+            Self::Job(job) => &job.plan.confirm,
+        }
+    }
+
+    /// Whether the confirmation must be typed even if no rule requires it.
+    pub(super) fn always_needs_confirmation(&self) -> bool {
+        match self {
+            Self::Action(plan, _) => plan.always_needs_confirmation(),
+            Self::Job(_) => true,
+        }
+    }
+
+    /// Starts now.
+    pub(super) fn lifetime(&self) -> Lifetime {
+        Lifetime::starting_now(match self {
+            Self::Action(..) => ACTION_LIFETIME,
+            Self::Job(_) => JOB_LIFETIME,
+        })
+    }
+}
+
+impl Lifetime {
+    pub(super) fn starting_now(duration: Duration) -> Self {
+        let since = clock::now();
+        let millis = i64::try_from(duration.as_millis()).unwrap_or_default();
+
+        Self {
+            deadline: Instant::now() + duration,
+            since,
+            until: Timestamp(since.0 + millis),
+        }
+    }
+
+    pub(super) fn min(self, other: Self) -> Self {
+        std::cmp::min_by_key(self, other, |lifetime| lifetime.deadline)
+    }
+}

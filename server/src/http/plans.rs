@@ -1,0 +1,101 @@
+//! Operations: plan an action or a bulk job, approve it, execute it, follow it and stop it.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::operation::{
+    ApprovalDecision, ApprovalRequired, Operation, OperationBody, OperationPlanBody, PlanRequest,
+};
+
+use super::Problem;
+use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query, parse_limit};
+use crate::actions::{ActionContext, ExecuteError, Verdict};
+use crate::app::App;
+
+const DEFAULT_RESULTS: u32 = 100;
+
+/// The ID of an operation, or the digest of its plan.
+#[derive(Debug, Deserialize)]
+pub(super) struct Id {
+    id: String,
+}
+
+/// A page of the results of a job.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ResultsQuery {
+    after: Option<u32>,
+    limit: Option<u32>,
+}
+
+pub(super) async fn create(
+    context: ActionContext,
+    Body(request): Body<PlanRequest, MAX_LONG_BODY_BYTES>,
+) -> Result<Json<OperationPlanBody>, Problem> {
+    Ok(Json(context.plan(request).await?))
+}
+
+pub(super) async fn list(context: ActionContext) -> Json<Vec<Operation>> {
+    Json(context.list())
+}
+
+pub(super) async fn get(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Query(query): Query<ResultsQuery>,
+) -> Result<Json<OperationBody>, Problem> {
+    let after = query.after.unwrap_or(0) as usize;
+    let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
+
+    Ok(Json(context.get(&id, after, limit).await?))
+}
+
+/// The execution continues if the client disconnects.
+pub(super) async fn execute(
+    State(app): State<App>,
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Body(request): Body<ExecuteRequest>,
+) -> Result<Response, Problem> {
+    let execution = async move { context.execute(&id, &request).await };
+    let result = app.tasks.spawn(execution).await;
+
+    match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
+        Ok(body) => Ok(Json(body).into_response()),
+        Err(ExecuteError::AwaitsApproval(approval)) => {
+            let approval = *approval;
+            Ok((StatusCode::ACCEPTED, Json(ApprovalRequired { approval })).into_response())
+        }
+        Err(ExecuteError::Refused(refusal)) => Err(refusal.into()),
+        Err(ExecuteError::PlanChanged(plan)) => Err(Problem::plan_changed(*plan)),
+    }
+}
+
+pub(super) async fn approve(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Body(decision): Body<ApprovalDecision>,
+) -> Result<Json<Operation>, Problem> {
+    Ok(Json(
+        context.decide(&id, Verdict::Approve, &decision).await?,
+    ))
+}
+
+pub(super) async fn reject(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Body(decision): Body<ApprovalDecision>,
+) -> Result<Json<Operation>, Problem> {
+    Ok(Json(context.decide(&id, Verdict::Reject, &decision).await?))
+}
+
+pub(super) async fn stop(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+) -> Result<Json<Operation>, Problem> {
+    Ok(Json(context.stop(&id).await?))
+}
