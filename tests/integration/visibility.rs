@@ -681,6 +681,18 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         async |user: &ApiClient| user.get_json::<Value>(&url).await["progress"]["results"].clone();
     assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
 
+    // Neither the counts nor the pages reveal the hidden item.
+    for (user, count) in [(&bob, 3), (&ann, 2)] {
+        let progress = user.bulk(&part).await;
+        assert_eq!(
+            (progress.count, progress.done, progress.left),
+            (count, count, 0)
+        );
+
+        let page: Value = user.get_json(&format!("{url}?limit={count}")).await;
+        assert_eq!(page["progress"]["next"], Value::Null);
+    }
+
     let visible = results(&ann).await;
     assert!(
         visible.as_array().unwrap().len() == 2 && !visible.to_string().contains("0000000002"),

@@ -146,7 +146,7 @@ pub struct BulkProgress {
     pub state: BulkState,
     /// Why it ended before all items were processed.
     pub stop_reason: Option<Statement<StopReason>>,
-    /// The number of items.
+    /// The number of items. Like all other numbers, it leaves out those that are hidden from the reader.
     pub count: u32,
     /// The number of items that are done.
     pub done: u32,

@@ -113,6 +113,11 @@ impl BulkJob {
         self.items.len() + self.plan.refused.len()
     }
 
+    /// The znode that the result of an item names. A restoration stands for the whole subtree.
+    fn path_of<'a>(&'a self, item: &'a Action) -> &'a ZnodePath {
+        item.path().unwrap_or(&self.plan.scope)
+    }
+
     /// All items have the same kind of action.
     pub(super) fn permissions(&self) -> BTreeSet<Permission> {
         let first = self.items.iter().take(1);

@@ -28,6 +28,7 @@ struct Results {
     tallies: HashMap<Visibility, Tally>,
 }
 
+/// Leaves out the items that are hidden from the reader.
 #[derive(Debug, Clone, Copy, Default)]
 struct Tally {
     shows_all_paths: bool,
@@ -124,7 +125,8 @@ impl Results {
         let tally = self.tallies.entry(visibility.clone());
         let tally = tally.or_insert_with(|| Tally::new(job, visibility));
 
-        for result in self.all.iter().skip(tally.examined) {
+        let new = self.all.iter().skip(tally.examined);
+        for result in new.filter(|result| visibility.can_see(&result.path)) {
             tally.add(result.outcome);
         }
         tally.examined = self.all.len();
@@ -176,12 +178,14 @@ impl Results {
 
 impl Tally {
     fn new(job: &BulkJob, visibility: &Visibility) -> Self {
+        let items = job.items.iter().map(|item| job.path_of(&item.action));
+
         Self {
             shows_all_paths: job
                 .affected_paths
                 .iter()
                 .all(|path| visibility.can_see(path)),
-            items: job.plan.count,
+            items: to_u32(items.filter(|path| visibility.can_see(path)).count()),
             ..Self::default()
         }
     }

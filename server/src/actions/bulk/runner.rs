@@ -358,11 +358,8 @@ impl BulkRun {
         changed
     }
 
-    /// The items of a batch. A restoration stands for the whole subtree.
     fn paths_of<'a>(&'a self, batch: &'a [Action]) -> impl Iterator<Item = &'a ZnodePath> {
-        batch
-            .iter()
-            .map(|action| action.path().unwrap_or(&self.job.plan.scope))
+        batch.iter().map(|action| self.job.path_of(action))
     }
 
     /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
