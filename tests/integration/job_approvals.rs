@@ -158,7 +158,8 @@ async fn rejected_or_invalidated_job_changes_nothing() {
 
 #[tokio::test]
 async fn subtree_jobs_and_their_undo_can_be_approved() {
-    let fixture = start_with_users(RULES).await;
+    // Only a part of the subtree needs approval.
+    let fixture = start_with_users(&RULES.replace("/two/**", "/two/tree/b/**")).await;
     let client = fixture.client().await;
     let [bob, eve] = fixture.console.sign_in_each(["bob", "eve"]).await;
 

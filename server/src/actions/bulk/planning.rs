@@ -262,9 +262,16 @@ impl ActionContext {
 
         let scope = scope.ok_or(OperationRefusal::JobNotLogged)?;
 
-        let affected_paths = std::iter::once(scope.clone())
-            .chain(scope.parent())
-            .collect();
+        // Rules for a part of the subtree can require more than those for its top.
+        let mut affected_paths: BTreeSet<_> =
+            scope.parent().into_iter().chain([scope.clone()]).collect();
+        for transaction in &transactions {
+            for saved in self.app.audit.snapshots(&transaction.audit_id).await? {
+                affected_paths.extend(saved.path.parent());
+                affected_paths.insert(saved.path);
+            }
+        }
+
         let requirements =
             authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
 
