@@ -65,7 +65,7 @@ async fn acl_is_set_for_a_subtree() {
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "ana reads everything").await;
-    browser.fill("plan-confirm", "3").await;
+    browser.fill("plan-confirm", "access-tree").await;
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")

@@ -307,7 +307,7 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     bob.click("plan-undo").await;
     bob.wait_for_attribute("dialog [data-testid=bulk-plan]", "data-count", "2")
         .await;
-    request_job(&bob, "the wrong queue", "2").await;
+    request_job(&bob, "the wrong queue", "queue").await;
     approve_job(&eve, &["Restore znodes in", "the wrong queue"]).await;
 
     bob.wait_until_enabled(EXECUTE, true).await;

@@ -192,7 +192,10 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     client.set_acl(changed[0], &other_acl, None).await.unwrap();
     console.arm_failpoint("read_again", 1);
     console
-        .start_bulk(&plan.digest, &confirmation("1051", "stopped"))
+        .start_bulk(
+            &plan.digest,
+            &confirmation(&plan.confirm.expected, "stopped"),
+        )
         .await
         .unwrap();
 

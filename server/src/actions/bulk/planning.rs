@@ -308,6 +308,13 @@ impl ActionContext {
             Batching::Single => (JobUnit::Transactions, Prompt::TransactionCount),
         };
 
+        // A selection of items has no name, and neither has the root.
+        let confirm = if batching == Batching::Items || draft.scope.is_root() {
+            Confirmation::by_count(prompt, items.len())
+        } else {
+            Confirmation::by_name(Prompt::ZnodeName, draft.scope.name())
+        };
+
         let count = to_u32(items.len());
         let refused_count = to_u32(refused.len());
 
@@ -333,7 +340,7 @@ impl ActionContext {
             refused,
             refused_count,
             warnings: draft.warnings,
-            confirm: Confirmation::by_count(prompt, items.len()),
+            confirm,
         };
 
         BulkJob {
