@@ -177,6 +177,132 @@ pub(super) struct Transaction {
     touched: BTreeMap<ZnodePath, i32>,
 }
 
+/// The data and the ACLs that the steps of a plan write.
+struct Sources<'a> {
+    plan: &'a Plan,
+    entry: &'a AuditEntry,
+    restored: &'a [ZnodeSnapshot],
+    znodes: &'a VerifiedZnodes,
+    acls: BTreeMap<ZnodePath, Vec<AclEntry>>,
+}
+
+impl Sources<'_> {
+    /// The writes of a step between the checks and the unlocking. `touched` has the versions after `Touch` steps.
+    fn writes(
+        &self,
+        step: &Step,
+        touched: &BTreeMap<ZnodePath, i32>,
+    ) -> Result<Vec<Write>, Failure> {
+        let write = match step {
+            Step::Pin { .. } | Step::Check { .. } | Step::Touch { .. } => return Ok(Vec::new()),
+            Step::Move { from, prefix } => return self.moved(from, prefix, CreateMode::Sequential),
+            Step::Rename { from, path } => return self.moved(from, path, CreateMode::Persistent),
+            // These are separate requests.
+            Step::SetAcl { .. } => return Err(missing_identity()),
+
+            Step::Delete { path, version } => {
+                Write::Delete(path.clone(), *touched.get(path).unwrap_or(version))
+            }
+            Step::RequestRelease { path, version } => Write::Data(
+                path.clone(),
+                *version,
+                Step::REVOKE_MESSAGE.as_bytes().to_vec(),
+            ),
+            Step::TryLock { path } => create(path, Vec::new(), None, CreateMode::Persistent),
+            Step::CreateDirectory { path, acl_of } => {
+                self.create_like(acl_of, path, Vec::new(), CreateMode::Persistent)?
+            }
+            Step::CreateOrigin {
+                path,
+                of,
+                queue,
+                prefix,
+            } => {
+                let origin = dead_letter_origin(self.entry, self.verified(of)?, queue, prefix)?;
+                self.create_like(of, path, origin, CreateMode::Persistent)?
+            }
+            Step::Create {
+                prefix,
+                data,
+                acl_of,
+                mode,
+            } => self.create_like(acl_of, prefix, data.0.clone(), *mode)?,
+            Step::SetData {
+                path,
+                version,
+                sha256,
+                ..
+            } => Write::Data(path.clone(), *version, self.new_data(path, sha256)?),
+            Step::Recreate { path, sha256, .. } => {
+                let ZnodeSnapshot { data, acl, .. } = self.snapshot(path, sha256)?;
+                check_acl_complete(acl, path)?;
+                create(
+                    path,
+                    data.clone(),
+                    Some(acl.clone()),
+                    CreateMode::Persistent,
+                )
+            }
+        };
+
+        Ok(vec![write])
+    }
+
+    fn moved(
+        &self,
+        from: &ZnodePath,
+        to: &ZnodePath,
+        mode: CreateMode,
+    ) -> Result<Vec<Write>, Failure> {
+        let znode = self.verified(from)?;
+
+        Ok(vec![
+            Write::Delete(from.clone(), znode.expected.version),
+            self.create_like(from, to, znode.data.clone(), mode)?,
+        ])
+    }
+
+    fn create_like(
+        &self,
+        acl_of: &ZnodePath,
+        path: &ZnodePath,
+        data: Vec<u8>,
+        mode: CreateMode,
+    ) -> Result<Write, Failure> {
+        let acl = self.acls.get(acl_of).ok_or_else(missing_identity)?;
+        Ok(create(path, data, Some(acl.clone()), mode))
+    }
+
+    /// Fails if the znode already has this data.
+    fn new_data(&self, path: &ZnodePath, sha256: &str) -> Result<Vec<u8>, Failure> {
+        let data = match &self.plan.action {
+            Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == sha256 => {
+                data.0.clone()
+            }
+            _ => self.snapshot(path, sha256)?.data.clone(),
+        };
+
+        if self.verified(path)?.data == data {
+            let path = path.into();
+            return Err(Failure::refused(ExecutionRefusal::DataIdentical { path }));
+        }
+        Ok(data)
+    }
+
+    fn verified(&self, path: &ZnodePath) -> Result<&VerifiedZnode, Failure> {
+        self.znodes.get(path).ok_or_else(missing_identity)
+    }
+
+    fn snapshot(&self, path: &ZnodePath, sha256: &str) -> Result<&ZnodeSnapshot, Failure> {
+        let is_same =
+            |saved: &&ZnodeSnapshot| saved.path == *path && sha256_hex(&saved.data) == sha256;
+        self.restored
+            .iter()
+            .find(is_same)
+            .ok_or_else(missing_identity)
+    }
+}
+
 impl Transaction {
     /// Checks come first, then the steps in their order, then the deletions of try-locks.
     pub(super) async fn build(
@@ -186,24 +312,21 @@ impl Transaction {
         restored: &[ZnodeSnapshot],
         znodes: &VerifiedZnodes,
     ) -> Result<Self, Failure> {
-        let acls = read_acls(session, plan).await?;
-        let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
-        let verified = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
-
-        let snapshot = |path: &ZnodePath, hash: &str| {
-            let found = restored
-                .iter()
-                .find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
-            found.ok_or_else(missing_identity)
+        let sources = Sources {
+            plan,
+            entry,
+            restored,
+            znodes,
+            acls: read_acls(session, plan).await?,
         };
 
+        let mut transaction = Self::default();
         let mut checks = Vec::new();
         let mut body = Vec::new();
         let mut unlock = Vec::new();
-        let mut touched = BTreeMap::new();
         let mut directories = BTreeSet::new();
+
         for (index, step) in plan.steps.iter().enumerate() {
-            let mut push = |write| body.push((write, index));
             match step {
                 Step::Pin { path, czxid } => {
                     checks.push((pin(session, path, *czxid).await?, index))
@@ -212,125 +335,30 @@ impl Transaction {
                     checks.push((Write::Check(path.clone(), *version), index))
                 }
                 Step::Touch { path, version } => {
-                    let znode = verified(path)?;
+                    let znode = sources.verified(path)?;
                     let stat = session.set_data(path, &znode.data, *version).await;
                     let stat = stat.map_err(|error| Failure::from(error).with_path(path))?;
-                    verify_identity(&znode.expected, &stat, version + 1)?;
-                    touched.insert(path.clone(), stat.version);
-                }
-                Step::Delete { path, version } => {
-                    push(Write::Delete(
-                        path.clone(),
-                        touched.get(path).copied().unwrap_or(*version),
-                    ));
-                }
-                Step::RequestRelease { path, version } => {
-                    push(Write::Data(
-                        path.clone(),
-                        *version,
-                        Step::REVOKE_MESSAGE.as_bytes().to_vec(),
-                    ));
-                }
-                Step::TryLock { path } => {
-                    push(create(path, Vec::new(), None, CreateMode::Persistent));
-                    unlock.push((Write::Delete(path.clone(), 0), index));
-                }
-                Step::Move { from, prefix } => {
-                    let znode = verified(from)?;
-                    push(Write::Delete(from.clone(), znode.expected.version));
-                    push(create(
-                        prefix,
-                        znode.data.clone(),
-                        Some(acl(from)?),
-                        CreateMode::Sequential,
-                    ));
-                }
-                Step::Rename { from, path } => {
-                    let znode = verified(from)?;
-                    push(Write::Delete(from.clone(), znode.expected.version));
-                    push(create(
-                        path,
-                        znode.data.clone(),
-                        Some(acl(from)?),
-                        CreateMode::Persistent,
-                    ));
-                }
-                Step::CreateDirectory { path, acl_of } => {
-                    let exists = session.exists(path).await?;
-                    if !exists && directories.insert(path) {
-                        push(create(
-                            path,
-                            Vec::new(),
-                            Some(acl(acl_of)?),
-                            CreateMode::Persistent,
-                        ));
-                    }
-                }
-                Step::CreateOrigin {
-                    path,
-                    of,
-                    queue,
-                    prefix,
-                } => {
-                    let origin = dead_letter_origin(entry, verified(of)?, queue, prefix)?;
-                    push(create(path, origin, Some(acl(of)?), CreateMode::Persistent));
-                }
-                Step::Create {
-                    prefix,
-                    data,
-                    acl_of,
-                    mode,
-                } => {
-                    push(create(prefix, data.0.clone(), Some(acl(acl_of)?), *mode));
-                }
-                Step::SetData {
-                    path,
-                    version,
-                    sha256: expected,
-                    ..
-                } => {
-                    let data = match &plan.action {
-                        Action::SetData(SetData { data, .. })
-                            if sha256_hex(&data.0) == *expected =>
-                        {
-                            data.0.clone()
-                        }
-                        _ => snapshot(path, expected)?.data.clone(),
-                    };
-                    if verified(path)?.data == data {
-                        return Err(Failure::refused(ExecutionRefusal::DataIdentical {
-                            path: path.into(),
-                        }));
-                    }
 
-                    push(Write::Data(path.clone(), *version, data));
+                    verify_identity(&znode.expected, &stat, version + 1)?;
+                    transaction.touched.insert(path.clone(), stat.version);
                 }
-                // These are separate requests.
-                Step::SetAcl { .. } => return Err(missing_identity()),
-                Step::Recreate {
-                    path,
-                    sha256: expected,
-                    ..
-                } => {
-                    let ZnodeSnapshot { data, acl, .. } = snapshot(path, expected)?;
-                    check_acl_complete(acl, path)?;
-                    push(create(
-                        path,
-                        data.clone(),
-                        Some(acl.clone()),
-                        CreateMode::Persistent,
-                    ));
+                Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
+                Step::CreateDirectory { path, .. }
+                    if session.exists(path).await? || !directories.insert(path) =>
+                {
+                    continue;
                 }
+                _ => {}
             }
+
+            let writes = sources.writes(step, &transaction.touched)?;
+            body.extend(writes.into_iter().map(|write| (write, index)));
         }
 
-        let mut transaction = Self {
-            touched,
-            ..Self::default()
-        };
         for (write, index) in checks.into_iter().chain(body).chain(unlock) {
             transaction.push(write, Some(index));
         }
+
         transaction.check_size()?;
         Ok(transaction)
     }
