@@ -163,7 +163,7 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         close_plan_by_keyboard(&browser).await;
         press(&browser, "znode-menu-button").await;
         press(&browser, "znode-delete-tree").await;
-        execute_by_keyboard(&browser, "2").await;
+        execute_by_keyboard(&browser, &name).await;
         assert!(client.check_stat(&path).await.unwrap().is_none());
 
         press(&browser, "plan-undo").await;

@@ -114,9 +114,8 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
     };
 
     let mut guards = identity_guards(target);
-    let mut confirm = Confirmation::by_name(Prompt::ZnodeName, target.path.name());
+    let confirm = Confirmation::by_name(Prompt::ZnodeName, target.path.name());
     if znodes.len() > 1 {
-        confirm = Confirmation::by_count(Prompt::ZnodeCount, znodes.len());
         guards.push(Guard::SameSubtree);
 
         effects.push(Effect::DeletedTogether);

@@ -318,7 +318,7 @@ fn subtree_is_deleted_deepest_first() {
     assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
     assert_eq!(
         (plan.identities[0].path.as_str(), &*plan.confirm.expected),
-        ("/app/config", "2")
+        ("/app/config", "config")
     );
 
     let ephemerals = delete_tree(&revision, "/app/live")
