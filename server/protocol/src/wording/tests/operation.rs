@@ -63,7 +63,7 @@ fn operation_refusals() {
         StopNeedsOperator,
     ];
 
-    assert_refusals("operation_refusal", examples);
+    assert_refusals("operation_refusals", examples);
 }
 
 #[test]
@@ -81,5 +81,5 @@ fn stop_reasons() {
         StopReason::Crashed,
     ];
 
-    assert_sentences("stop_reason", examples);
+    assert_sentences("stop_reasons", examples);
 }
