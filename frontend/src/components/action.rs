@@ -81,7 +81,7 @@ const REVOKE: ActionButton =
 const FORCE_RELEASE: ActionButton = ActionButton::new(
     "Release…",
     "Releasing…",
-    "rung-release-button",
+    "remedy-release-button",
     Permission::Release,
 );
 const CURE: ActionButton =

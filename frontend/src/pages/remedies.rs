@@ -96,7 +96,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
     let path = path.to_string();
 
     view! {
-        <details class="holder-remedies" data-testid="ladder" data-path=path.clone() open=open>
+        <details class="holder-remedies" data-testid="holder-remedies" data-path=path.clone() open=open>
             <summary title=path.clone()>
                 <span class="strong">{dynamic(move || name.get())}</span>
                 <span class="mono soft">{path_suffix(&path)}</span>
@@ -159,7 +159,7 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
 
     let client_address = move || match client.get() {
         Some(client) => view! {
-            <span data-testid="rung-client">{client.clone()}</span> " "
+            <span data-testid="remedy-client">{client.clone()}</span> " "
             <CopyButton value=client what="address"/>
         }
         .into_any(),
@@ -169,7 +169,7 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
     let expiry = move || {
         let expiry = expiry.get()?;
         Some(
-            view! { <dt>"Session ends in"</dt><dd data-testid="rung-ends">{countdown(expiry)}</dd> },
+            view! { <dt>"Session ends in"</dt><dd data-testid="remedy-ends">{countdown(expiry)}</dd> },
         )
     };
 

@@ -190,7 +190,7 @@ fn interruption(view: ViewHandle, progress: Memo<Option<BulkProgress>>) -> Optio
     };
 
     Some(
-        view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(&text)}</p> }
+        view! { <p class="warn" role="alert" data-testid="bulk-stop-reason">{prose(&text)}</p> }
             .into_any(),
     )
 }
