@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{RecordedChanges, Revision, ZnodeChange, views};
-use zooscope_protocol::api::AuditOutcome;
+use zooscope_protocol::api::{AuditKind, AuditOutcome};
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::queue::QueueSort;
@@ -506,10 +506,7 @@ impl Recording {
             return Ok(());
         }
 
-        let actions = mirror
-            .journal()
-            .latest(None, 1_000, is_executed_action)
-            .events;
+        let actions = mirror.journal().latest(None, 1_000, is_removal).events;
         let removed: HashSet<ZnodePath> =
             actions.into_iter().filter_map(|event| event.path).collect();
 
@@ -573,10 +570,16 @@ fn find_causes(
         .collect()
 }
 
-fn is_executed_action(event: &Event) -> bool {
+/// Whether an action has deleted the znode of the event. After a request to release, the holder deletes its znode itself.
+fn is_removal(event: &Event) -> bool {
     matches!(
         event.fact(),
         Some(EventNote::Action {
+            kind: AuditKind::Release
+                | AuditKind::Evict
+                | AuditKind::Cure
+                | AuditKind::Delete
+                | AuditKind::DeleteTree,
             outcome: Some(AuditOutcome::Done),
             ..
         })
@@ -599,7 +602,37 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::EventKind;
+
     use super::*;
+
+    #[test]
+    fn request_to_release_is_not_a_removal() {
+        let event = |kind, outcome| {
+            let note = EventNote::Action {
+                kind,
+                user: None,
+                outcome: Some(outcome),
+                reason: None,
+                detail: None,
+            };
+
+            Event {
+                seq: 1,
+                at: Timestamp(0),
+                kind: EventKind::Action,
+                path: Some(ZnodePath::parse("/lock/holder").unwrap()),
+                zxid: None,
+                previous_zxid: None,
+                note: Some(Box::new(note.into())),
+            }
+        };
+
+        assert!(is_removal(&event(AuditKind::Release, AuditOutcome::Done)));
+        assert!(is_removal(&event(AuditKind::Evict, AuditOutcome::Done)));
+        assert!(!is_removal(&event(AuditKind::Revoke, AuditOutcome::Done)));
+        assert!(!is_removal(&event(AuditKind::Cure, AuditOutcome::Refused)));
+    }
 
     #[test]
     fn cause_of_end_follows_from_other_znodes_of_session() {
