@@ -290,7 +290,7 @@ fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<S
             .get()
             .filter(|hold| hold.end == Some(ContenderEnd::ConsoleAction))?;
         let filters = format!(
-            "&outcome=done&cluster={}&path={}&from={}&to={}",
+            "&kind=release,cure&outcome=done&cluster={}&path={}&from={}&to={}",
             encode(&router.cluster(), false),
             encode(&lock, true),
             hold.span.0,
