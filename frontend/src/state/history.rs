@@ -147,10 +147,16 @@ impl History {
         self.chart.last_value(|chart| read(&chart.map))
     }
 
+    /// Reads the last chart, unless it is of the cluster that was shown before. Reactive.
+    fn with_chart<T>(self, read: impl FnOnce(&Chart) -> T) -> Option<T> {
+        let cluster = self.router.cluster();
+        self.chart
+            .last_value(|chart| (chart.request.cluster == cluster).then(|| read(chart)))?
+    }
+
     /// Reads the newest incidents. Reactive.
     pub(crate) fn with_incidents<T: Default>(self, read: impl FnOnce(&[Incident]) -> T) -> T {
-        self.chart
-            .last_value(|chart| read(&chart.incidents))
+        self.with_chart(|chart| read(&chart.incidents))
             .unwrap_or_default()
     }
 
@@ -180,7 +186,7 @@ impl History {
 
     /// Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
-        self.chart.last_value(|chart| {
+        self.with_chart(|chart| {
             let mut gaps = chart.recording_gaps.iter();
             gaps.find(|gap| gap.contains(at)).cloned()
         })?
