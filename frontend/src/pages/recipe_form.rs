@@ -219,15 +219,6 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         }
     };
 
-    let checkbox = |label: &'static str, help: Option<&'static str>, field: RwSignal<bool>| {
-        view! {
-            <label class="form-tick">
-                <input type="checkbox" bind:checked=field/>
-                <span>{label} {help.map(|help| view! { <span class="help">{help}</span> })}</span>
-            </label>
-        }
-    };
-
     let kind = Memo::new(move |_| form.kind.get());
     let kind_field = move || match kind.get() {
         DeclaredKind::ReadWrite => {
@@ -291,6 +282,19 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
             {dynamic(move || is_lock.get().then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
             {checkbox("Names are never reused", Some(text::UNIQUE_HELP), form.unique)}
         </form>
+    }
+}
+
+fn checkbox(
+    label: &'static str,
+    help: Option<&'static str>,
+    field: RwSignal<bool>,
+) -> impl IntoView {
+    view! {
+        <label class="form-tick">
+            <input type="checkbox" bind:checked=field/>
+            <span>{label} {help.map(|help| view! { <span class="help">{help}</span> })}</span>
+        </label>
     }
 }
 
