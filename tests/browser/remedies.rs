@@ -110,7 +110,9 @@ async fn revocable_holder_releases_on_request() {
         .wait_for_attribute(REVOKE, "data-offered", "false")
         .await;
 
-    let reason = browser.wait_for_text(REVOKE, "has data").await;
+    let reason = browser
+        .wait_for_text(REVOKE, "does not support release requests")
+        .await;
     assert!(!browser.is_enabled(&revoke_button).await, "{reason}");
     let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;

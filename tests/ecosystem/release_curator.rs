@@ -293,7 +293,11 @@ async fn non_revocable_holder_is_not_asked() {
 
     let revoke = remedy(fixture, "/asked/plain", RemedyKind::Revoke).await;
     assert!(
-        !revoke.offered && revoke.why.to_string().contains("has data"),
+        !revoke.offered
+            && revoke
+                .why
+                .to_string()
+                .contains("does not support release requests"),
         "{revoke:?}"
     );
 

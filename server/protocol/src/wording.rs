@@ -24,3 +24,11 @@ pub(crate) const OMITTED: &str =
 pub trait Wording {
     fn sentence(&self) -> String;
 }
+
+/// A number with a noun whose plural ends in `s`.
+fn counted(count: impl Into<u64>, noun: &str) -> String {
+    match count.into() {
+        1 => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    }
+}

@@ -63,12 +63,11 @@ impl SessionHoldings<'_> {
         const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
 
         let Some((_, first)) = self.releasable.first() else {
-            let refusal = match self.excluded.split_first() {
+            let refusal = match self.excluded.first() {
                 None => LockRefusal::SessionHoldsNothing { session },
-                Some((first, others)) => LockRefusal::NothingReleasable {
+                Some(first) => LockRefusal::NothingReleasable {
                     session,
                     first: first.into(),
-                    more: saturating_u32(others.len()),
                 },
             };
             return Err(refusal.into());

@@ -145,7 +145,7 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     zk.create(&name(0), 1, b"10.0.0.7");
     let now = zk.revision();
     let refused = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap_err();
-    assert_contains(&refused.to_string(), "has data");
+    assert_contains(&refused.to_string(), "does not support release requests");
 }
 
 #[test]

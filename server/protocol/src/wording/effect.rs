@@ -1,10 +1,10 @@
 //! The expected consequences of plans.
 
-use super::Wording;
+use super::{Wording, counted};
 use crate::action::{
     AclGrant, CreateMode, Effect, JobUnit, NamedLock, ReturnPosition, SavedContent, TailPosition,
 };
-use crate::fact::Client;
+use crate::fact::{Client, FactPath};
 
 impl Wording for Effect {
     fn sentence(&self) -> String {
@@ -15,49 +15,48 @@ impl Wording for Effect {
             Self::NextStillWaits { at, client, readers } => at_lock(at.as_ref(), &next_still_waits(client, *readers)),
             Self::StillWaiting { at, count } => at_lock(at.as_ref(), &still_waiting(*count)),
             Self::OldRelease { at, description } => at_lock(at.as_ref(), description.text()),
-            Self::MoreLocks { count } => format!("At {count} more locks, the next waiter gets the lock."),
+            Self::MoreLocks { count } => format!("Also releases {}.", counted(*count, "more lock")),
             Self::SessionLives { evicted: true } => "The session stays open, with its other znodes and waits.".into(),
             Self::SessionLives { evicted: false } => "The old holder's session stays open, with its other locks and waits.".into(),
             Self::Asked => "Curator notifies the program, which decides when to release the lock.".into(),
-            Self::WatchedFor => "You will see whether it released the lock within ten seconds. If not, you can release it by force.".into(),
-            Self::CountsAgain => "The client of another pending lease acquires it if the semaphore has a free slot.".into(),
+            Self::WatchedFor => "The console waits ten seconds for the release. After that, you can release the lock by force.".into(),
+            Self::CountsAgain => "Another pending client acquires its lease if the semaphore has a free slot.".into(),
             Self::QueuesAgain { writer } => queues_again(writer.as_ref()),
             Self::ReaderGoesOn { reader } => format!("{} gets the lock.", reader.text()),
-            Self::WhenFree => "This item keeps coming back. The action waits until no consumer has the item, for at most 15 seconds.".into(),
+            Self::WhenFree => "This is a poison item. The action waits up to 15 seconds until no consumer has it.".into(),
             Self::GoesToHead => "The item becomes the first one.".into(),
             Self::GoesToTail { position } => goes_to_tail(position),
             Self::GivenBack => "The item becomes available at its current position.".into(),
-            Self::SameContent { size } => format!("Its {size} bytes of data and its ACL stay as they are."),
+            Self::SameContent { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
             Self::SetAside { letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", letter.text()),
-            Self::OriginKept => "Its path, your reason, your name and the time are stored beside it, and it can be returned from there.".into(),
-            Self::IsPut { size, framed: false } => format!("An item of {size} bytes is added."),
-            Self::IsPut { size, framed: true } => format!("An item of {size} bytes is added, including Curator's framing."),
+            Self::OriginKept => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
+            Self::IsPut { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
+            Self::IsPut { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
             Self::AclOfDirectory { directory } => format!("It gets the ACL of `{}`.", directory.text()),
             Self::IsGone => "The item is deleted, and no consumer takes it.".into(),
-            Self::ZnodesDeleted { count, size } => format!("{} deleted, with {size} bytes of data.", znodes_are(*count)),
-            Self::AllOrNone { count } => format!("The {count} actions are executed in one transaction: all of them or none."),
+            Self::ZnodesDeleted { count, size } => format!("{} deleted, with {} of data.", znodes_are(*count), bytes(*size)),
+            Self::AllOrNone { count: 1 } => "The action is executed in one transaction.".into(),
+Self::AllOrNone { count } => format!("The {count} actions are executed in one transaction: all of them or none."),
             Self::DeletedTogether => "They are deleted in one transaction: all of them or none.".into(),
             Self::CanBeRestored { saved } => can_be_restored(*saved),
             Self::Watchers { count: 1 } => "At least one client watches this and is notified.".into(),
             Self::Watchers { count } => format!("At least {count} clients watch this and are notified."),
-            Self::IsCreated { size, acl_of } => format!("A znode with {size} bytes of data and the ACL of `{}` is created.", acl_of.text()),
-            Self::CreatesParents { parent: _, count } => format!("Its missing parents are created, too: {count}."),
+            Self::IsCreated { size, acl_of } => format!("Creates a znode with {} of data and the ACL of `{}`.", bytes(*size), acl_of.text()),
+            Self::CreatesParents { parent, count } => creates_parents(parent, *count),
             Self::Lifetime { mode } => lifetime(*mode),
-            Self::IsReplaced { old_size, new_size } => format!("{old_size} bytes of data are replaced by {new_size}."),
+            Self::IsReplaced { old_size, new_size } => is_replaced(*old_size, *new_size),
             Self::NewAcl { entries } => new_acl(entries),
             Self::IsRestored { count } => format!("{} created again, with the same name, data and ACL.", znodes_are(*count)),
-            Self::NewLife => "Its czxid, times and versions are new, and the sequence numbers of its children start again.".into(),
-            Self::DataRestored { current_size, restored_size } => format!(
-                "The current data ({current_size} bytes) is replaced by the old data ({restored_size} bytes)."
-            ),
+            Self::NewLife => "A restored znode has a new czxid, new times and new versions. The sequence numbers of its children start again.".into(),
+            Self::DataRestored { current_size, restored_size } => format!("The current data ({}) is replaced by the old data ({}).", bytes(*current_size), bytes(*restored_size)),
             Self::AclsRestored { count } => format!("The old ACLs of {count} znodes are written back."),
-            Self::ItemsRequeued => "The items move to the end of the queue, in their current order.".into(),
+            Self::ItemsRequeued => "The items move to the tail of the queue, in their current order.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Same } => "The items become available again at their current positions.".into(),
-            Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the end of the queue.".into(),
+            Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue.".into(),
             Self::ItemsSetAside => "The items move to the dead letters, with their origin, your name and your reason. You can \
-                 return them from there.".into(),
-            Self::ItemsReplayed => "The items return to the end of the queue that they came from, and consumers process them again.".into(),
-            Self::ItemsDeleted => "The items are deleted. You can restore them from the audit log, one transaction at a time.".into(),
+                 replay them later.".into(),
+            Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again.".into(),
+            Self::ItemsDeleted => "The items are deleted. You can restore them from the audit log.".into(),
             Self::OneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
                  before that are skipped.".into(),
             Self::JobRestored => "Deleted znodes are created again with the same name, data and ACL, except ephemeral ones. Old \
@@ -75,14 +74,14 @@ fn at_lock(lock: Option<&NamedLock>, sentence: &str) -> String {
 }
 
 fn more_next_holders(count: u32) -> String {
-    format!("{count} more clients get the lock with them.")
+    match count {
+        1 => "1 more client gets the lock with them.".to_owned(),
+        count => format!("{count} more clients get the lock with them."),
+    }
 }
 
 fn next_still_waits(client: &Client, readers: u32) -> String {
-    let readers = match readers {
-        1 => "1 other reader".to_owned(),
-        count => format!("{count} other readers"),
-    };
+    let readers = counted(readers, "other reader");
     format!("{} is next and keeps waiting for {readers}.", client.text())
 }
 
@@ -132,6 +131,33 @@ fn goes_to_tail(position: &TailPosition) -> String {
     }
 }
 
+fn creates_parents(parent: &FactPath, count: u32) -> String {
+    let parent = parent.text();
+    match count.saturating_sub(1) {
+        0 => format!("Also creates `{parent}`."),
+        more => format!(
+            "Also creates `{parent}` and {} above it.",
+            counted(more, "znode")
+        ),
+    }
+}
+
+fn is_replaced(old_size: u32, new_size: u32) -> String {
+    let new = bytes(new_size);
+    if old_size == new_size {
+        format!("The data is replaced. Its size stays {new}.")
+    } else {
+        format!(
+            "The data is replaced. Its size changes from {} to {new}.",
+            bytes(old_size)
+        )
+    }
+}
+
+fn bytes(size: impl Into<u64>) -> String {
+    counted(size, "byte")
+}
+
 fn znodes_are(count: u32) -> String {
     match count {
         1 => "The znode is".to_owned(),
@@ -146,7 +172,7 @@ fn can_be_restored(saved: SavedContent) -> String {
         SavedContent::Data => "The old data is",
         SavedContent::Acls => "Old ACLs are",
     };
-    format!("{subject} stored with the audit log first, and can be restored from there.")
+    format!("{subject} saved in the audit log first, and can be restored from there.")
 }
 
 fn lifetime(mode: CreateMode) -> String {
@@ -182,10 +208,7 @@ fn grant(entry: &AclGrant) -> String {
 }
 
 fn in_batches(transactions: u32, unit: JobUnit) -> String {
-    let transactions = match transactions {
-        1 => "one transaction".to_owned(),
-        count => format!("{count} transactions"),
-    };
+    let transactions = counted(transactions, "transaction");
     let unit = match unit {
         JobUnit::Items => "items",
         JobUnit::Znodes => "znodes",

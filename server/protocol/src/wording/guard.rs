@@ -11,7 +11,7 @@ impl Wording for Guard {
             Self::SameOwner { session: None } => "It is persistent.".into(),
             Self::SameVersion { version } => format!("Its data version is {version}."),
             Self::SameAclVersion { version } => format!("Its ACL version is {version}."),
-            Self::SameAcls => "No ACL has changed since this action.".into(),
+            Self::SameAcls => "No ACL has changed since the action that you undo.".into(),
             Self::SameData => "The item may have a new znode by then, in the same queue and with exactly the same data.".into(),
             Self::EachAsSeen { compared: ComparedVersion::Data } => "Each znode has the listed czxid, owner and data version.".into(),
             Self::EachAsSeen { compared: ComparedVersion::Acl } => "Each znode has the listed czxid and ACL version.".into(),
@@ -22,11 +22,11 @@ impl Wording for Guard {
                 let owner = session.map_or_else(String::new, |id| format!(" by session {id}"));
                 format!("Its claim `{}` was created{owner} in transaction {czxid}.", claim.text())
             }
-            Self::StillHolder { znode } => format!("{} holds the lock.", znode.name()),
+            Self::StillHolder { znode } => format!("`{}` still holds the lock.", znode.name()),
             Self::AllStillHolders => "Each znode is still a holder.".into(),
-            Self::StillFound { finding: CurableFinding::WedgedSemaphore } => "The finding `wedged_semaphore` still exists.".into(),
-            Self::StillFound { finding: CurableFinding::WatchesLater } => "The finding `watches_later` still exists.".into(),
-            Self::AllOrNone => "All are released in one transaction. If one of them has changed, none is released.".into(),
+            Self::StillFound { finding: CurableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
+            Self::StillFound { finding: CurableFinding::WatchesLater } => "The reader still waits for the later writer.".into(),
+            Self::AllOrNone => "All locks are released in one transaction. If one has changed, none is released.".into(),
             Self::UniqueName { declared: true } => "The declared recipe says that the name is never used twice.".into(),
             Self::UniqueName { declared: false } => "The name contains a UUID that is never used twice.".into(),
             Self::Touched { znode } => {
@@ -37,7 +37,7 @@ impl Wording for Guard {
                 format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
             }
             Self::ParentPinned => "The directory's own data is written back to it first, so that a recreated directory is noticed.".into(),
-            Self::OwnerGone => "The session that has taken it has no connection to any server.".into(),
+            Self::OwnerGone => "The session that has taken the item is not connected to any server.".into(),
             Self::NotTaken { claims } => format!(
                 "No consumer has taken the item: its claim in `{}` is created and deleted in the same transaction.",
                 claims.text()
@@ -54,13 +54,13 @@ impl Wording for Prompt {
         let phrase = match self {
             Self::LockName => "the name of the lock",
             Self::QueueName => "the name of the queue",
-            Self::ItemName => "the item's name",
+            Self::ItemName => "the name of the item",
             Self::ZnodeName => "the name of the znode",
             Self::ItemCount => "the number of items",
             Self::ZnodeCount => "the number of znodes",
             Self::TransactionCount => "the number of transactions",
-            Self::SessionDigits => "the last 8 digits of the session",
-            Self::ConsumerDigits => "the last 8 digits of the session that has taken it",
+            Self::SessionDigits => "the last 8 digits of the session ID",
+            Self::ConsumerDigits => "the last 8 digits of the consumer's session ID",
             Self::Unknown => "the expected text",
         };
         phrase.to_owned()

@@ -1,7 +1,7 @@
 //! The risks of plans. The site emphasises the first sentence of each.
 
-use super::Wording;
 use super::values::Verbatim;
+use super::{Wording, counted};
 use crate::LockKind;
 use crate::action::{
     Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
@@ -22,20 +22,21 @@ impl Wording for Warning {
             Self::HolderUnchecked { pending } => holder_unchecked(*pending).into(),
             Self::Cure { blockage } => blockage.sentence(),
             Self::CureFirst { znode } => format!(
-                "This lock is blocked for a known reason, so its supposed holder may not hold it. Cure it first, with {}.",
+                "This lock is blocked for a known reason, so its supposed holder may not hold it. Repair it first by deleting `{}`.",
                 znode.name()
             ),
-            Self::LeftAlone { count } => format!("{count} of its locks are not released. The reasons are listed."),
-            Self::AskedBefore { at } => format!("The holder was already asked at {at}, and still has the lock."),
+            Self::LeftAlone { count: 1 } => "1 lock of this session is not released. The plan lists the reason.".into(),
+Self::LeftAlone { count } => format!("{count} locks of this session are not released. The plan lists the reasons."),
+            Self::AskedBefore { at } => format!("The holder was already asked to release at {at}, and still holds the lock."),
             Self::ListenerUnknown { missing } => listener_unknown(*missing),
             Self::WorkedOnTwice { disconnected } => worked_on_twice(*disconnected).into(),
             Self::OldConsumer { library, position } => old_consumer(*library, *position).into(),
             Self::AgeResets => "The new znode has a new number and creation time, so the item's age starts again.".into(),
             Self::PriorityChanges { priority, first } => format!(
-                "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
+                "The item's priority changes permanently to {priority}. This places it before `{}`, the current first item.",
                 first.name()
             ),
-            Self::TimeChanges { time, first } => format!("The item's time becomes {time}, right before that of {}.", first.name()),
+            Self::TimeChanges { time, first } => format!("The item's due time becomes {time}, right before that of `{}`.", first.name()),
             Self::NumberAgain => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
@@ -44,7 +45,7 @@ impl Wording for Warning {
             Self::IsConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::IsConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
             Self::HandledAgain { reason } => format!(
-                "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
+                "A consumer processes the item again. Make sure that the cause is fixed. It became a dead letter for this reason: {}",
                 reason.text()
             ),
             Self::Protection { protection } => protection.sentence(),
@@ -52,9 +53,9 @@ impl Wording for Warning {
             Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
             Self::Ephemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),
             Self::Unreadable { count } => format!(
-                "The console may not read {count} of these znodes. It cannot list their descendants, so ACLs there stay as they are."
+                "The console has no READ permission for {count} of these znodes. It cannot list the children there, so their ACLs stay the same."
             ),
-            Self::ConsoleAccess => "The console can lose access. It needs an entry that lets its own user read and administer.".into(),
+            Self::ConsoleAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
             Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
             Self::TtlSupport => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
         }
@@ -65,12 +66,12 @@ impl Wording for Blockage {
     fn sentence(&self) -> String {
         match self {
             Self::WedgedSemaphore { lease } => format!(
-                "{} is pending, and there are more leases than the semaphore allows. No client can acquire until one of them is \
+                "`{}` is pending, and there are more leases than the semaphore allows. No client can acquire until one of them is \
                  deleted. Delete this one first; you may have to delete another one afterwards.",
                 lease.name()
             ),
             Self::WatchesLater { reader, writer } => format!(
-                "{} watches {}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader \
+                "`{}` watches `{}`, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader \
                  looks like the holder, but no client holds the lock.",
                 reader.name(),
                 writer.name()
@@ -84,7 +85,11 @@ impl Wording for Protection {
         match self {
             Self::OtherSystem { description } => description.text().to_owned(),
             Self::ContainsOtherSystem { path, description } => {
-                format!("It contains `{}`. {}", path.text(), description.text())
+                format!(
+                    "The subtree contains `{}`. {}",
+                    path.text(),
+                    description.text()
+                )
             }
             Self::LikelyMember { owner } => format!(
                 "`{}` only looks like a {}, and its clients may fail if a member changes.",
@@ -92,7 +97,7 @@ impl Wording for Protection {
                 owner.kind.noun()
             ),
             Self::ContainsLikelyInUse { directory } => format!(
-                "It contains `{}`, which looks like a {} in use.",
+                "The subtree contains `{}`, which looks like a {} in use.",
                 directory.path.text(),
                 directory.kind.noun()
             ),
@@ -128,7 +133,7 @@ fn old_holder(kind: LockKind, reaction: &Verbatim) -> String {
     };
 
     let reaction = reaction.text();
-    format!("{risk} {reaction} If that can do harm, stop its process first.")
+    format!("{risk} {reaction} If that can do harm, stop the holder's process first.")
 }
 
 fn no_undo(change: IrreversibleChange) -> &'static str {
@@ -158,8 +163,8 @@ fn holder_unchecked(is_pending: bool) -> &'static str {
 fn listener_unknown(missing: MissingWatches) -> String {
     let (yet, cause) = match missing {
         MissingWatches::NoReport => ("", "the servers do not report their watches"),
-        MissingWatches::JustAcquired => (" yet", "it has just acquired the lock"),
-        MissingWatches::SessionNotReported => ("", "no server reported its watches"),
+        MissingWatches::JustAcquired => (" yet", "the holder has just acquired the lock"),
+        MissingWatches::SessionNotReported => ("", "no server reported the holder's watches"),
     };
 
     format!(
@@ -204,18 +209,17 @@ fn in_flight_invisible(is_declared: bool) -> &'static str {
 fn contains_recipes(named: &[RecipeDirectory], more: u32, change: SubtreeChange) -> String {
     let directories = list(named.iter().map(RecipeDirectory::phrase), more);
     let risk = match change {
-        SubtreeChange::Delete => "Their clients may fail without them.",
-        SubtreeChange::SetAcl => "Their clients fail unless the new ACL gives them access.",
+        SubtreeChange::Delete => "Clients may fail after the deletion.",
+        SubtreeChange::SetAcl => "Clients fail unless the new ACL gives them access.",
     };
-    format!("It contains {directories}. {risk}")
+    format!("The subtree contains {directories}. {risk}")
 }
 
 fn ephemerals(count: u32, owners: &[EphemeralOwner], more_owners: u32) -> String {
-    let share = |owner: &EphemeralOwner| format!("session {} owns {}", owner.session, owner.count);
-    let shares = list(owners.iter().map(share), more_owners);
-    format!(
-        "{count} of them are ephemeral and cannot be restored, and their clients may still need them: {shares}."
-    )
+    let share = |owner: &EphemeralOwner| format!("session {} ({})", owner.session, owner.count);
+    let owners = list(owners.iter().map(share), more_owners);
+    let znodes = counted(count, "ephemeral znode");
+    format!("{znodes} cannot be restored. Running clients may be affected: {owners}.")
 }
 
 fn list(named: impl Iterator<Item = String>, more: u32) -> String {

@@ -43,7 +43,7 @@ reasons!(
         HolderSessionUnknown => NotAllowed,
         SessionHoldsNothing { session: SessionId } => NotHolder,
         /// Each of the session's locks was refused.
-        NothingReleasable { session: SessionId, first: RefusedZnode, more: u32 } => first.code,
+        NothingReleasable { session: SessionId, first: RefusedZnode } => first.code,
         TooManyLocks { session: SessionId, count: u32, first: FactPath } => DataTooLarge,
     }
 );

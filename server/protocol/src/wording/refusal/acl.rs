@@ -7,7 +7,7 @@ impl Wording for AclRefusal {
         match self {
             Self::NegativeAclVersion => "`acl_version` must not be negative".into(),
             Self::AclTargetDeleted { path } => format!(
-                "`{}` was deleted since, and its ACL with it",
+                "`{}` was deleted, so its ACL cannot be changed",
                 path.text()
             ),
             Self::SubtreeAclTooLarge { size, max_size } => format!(
@@ -26,7 +26,7 @@ impl Wording for AclRefusal {
             Self::BadWorldId => "the id of the scheme `world` must be `anyone`".into(),
             Self::BadIpId => "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`".into(),
             Self::BadDigestId => "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`".into(),
-            Self::BadAclId => "the id must be a text without control characters".into(),
+            Self::BadAclId => "the id must not be empty or contain control characters".into(),
             Self::AuthScheme => "the scheme `auth` would stand for the console itself; name the user instead".into(),
             Self::UnusableScheme => "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own".into(),
             Self::BadSchemeName => "the scheme may contain only letters, digits, `-`, `_` and `.`".into(),

@@ -18,7 +18,7 @@ impl Wording for DeadLetterRefusal {
                  queue in `[[dead_letter]]` of the configuration",
                 path.text()
             ),
-            Self::ForeignDeadLetter => "only dead letters of this console can be returned, with `origin` and nothing else below them".into(),
+            Self::ForeignDeadLetter => "this is not a dead letter of this console, which has `origin` as its only child".into(),
             Self::OriginUnreadable => "the origin of the item cannot be read, so the item cannot be returned automatically; add its data as a new \
                  item, and delete this one".into(),
             Self::OriginInconsistent => "the origin of the item was not written by this console; add its data as a new item, and delete this one".into(),

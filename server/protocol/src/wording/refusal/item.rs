@@ -12,7 +12,7 @@ impl Wording for ItemRefusal {
                 path.text()
             ),
             Self::NotQueue { path } => format!(
-                "no queue is recognised at `{}`",
+                "there is no known queue at `{}`",
                 path.text()
             ),
             Self::LikelyQueue { queue } => format!(
@@ -23,7 +23,7 @@ impl Wording for ItemRefusal {
             Self::ItemHasChildren => "the item has children, although items of this recipe have none; look at them first".into(),
             Self::ItemTooLarge => "the item's data is too large to be moved in one transaction".into(),
             Self::ItemTaken { claim, session } => item_taken(claim, *session),
-            Self::ItemAway => "a consumer has this item at the moment. It keeps coming back, so try again".into(),
+            Self::ItemAway => "a consumer has this poison item at the moment; try again when it has returned".into(),
             Self::NoSequenceGroup => "the console cannot give the item a new number, because its name does not end with one, or the group \
                  `sequence` is missing in `members` of the declared recipe".into(),
             Self::QueueWithoutClaims => "consumers of this queue do not record the items that they have taken: they delete an item before they \
@@ -35,12 +35,12 @@ impl Wording for ItemRefusal {
             Self::HeadWithOptions => "if `to` is `head`, the item gets the priority or time that it needs; omit `priority` and `not_before`".into(),
             Self::AlreadyFirst => "the item is already the first of this queue".into(),
             Self::NoLowerNumber { first } => format!(
-                "the item cannot be placed before {}, because there is neither a lower number nor a lower priority. Move the \
+                "the item cannot be placed before `{}`, because there is neither a lower number nor a lower priority. Move the \
                  items before this one to the tail instead",
                 first.name()
             ),
             Self::NoEarlierTime { first } => format!(
-                "{} is first and has no time, and no item with a time comes before it",
+                "the item cannot be placed before `{}`, because that item has no due time",
                 first.name()
             ),
             Self::HeadNameExists { path } => format!(
@@ -49,7 +49,7 @@ impl Wording for ItemRefusal {
             ),
             Self::QueueWithoutIds => "the items of this queue have no ids; omit `id`".into(),
             Self::QueueWithoutPriorities => "the items of this queue have no priorities; omit `priority`".into(),
-            Self::QueueWithoutTimes => "the items of this queue have no time of their own; omit `not_before`".into(),
+            Self::QueueWithoutTimes => "the items of this queue have no due times; omit `not_before`".into(),
             Self::ItemFormatUnknown => "the console does not know how the items of this queue are named and encoded".into(),
             Self::PriorityFormatUnknown => "the console does not know how this queue encodes priorities, so it cannot change them".into(),
             Self::BadKazooPriority => "`priority` must be 0 to 999 in a kazoo queue".into(),

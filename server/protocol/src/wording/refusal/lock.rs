@@ -12,8 +12,8 @@ impl Wording for LockRefusal {
             Self::IsRecipeDirectory => "this is the directory of a lock or queue. Deleting it would wake all waiters at once, and several of them \
                  could get the lock. Release a holder instead".into(),
             Self::IsClaim => "this is a consumer's claim on an item: return the item on the queue's page".into(),
-            Self::IsBarrierSignal => "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each \
-                 other forever. End the process of a participant instead".into(),
+            Self::IsBarrierSignal => "this znode tells the participants of a double barrier that the barrier is open. Without it, they could wait \
+                 for each other forever. Stop the process of a participant instead".into(),
             Self::IsInInnerLock => "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore \
                  forever, and let too many clients hold a kazoo semaphore. Release one of the holders instead".into(),
             Self::IsPendingLease { reaction } => format!(
@@ -46,8 +46,8 @@ impl Wording for LockRefusal {
             Self::UnknownBlockingChild => "this lock's directory has a child that is not a contender. It can prevent the next client from getting the \
                  lock. Find out what it is, and delete it first".into(),
             Self::HolderWaits { client, recipe, lock } => format!(
-                "ZooKeeper's watches show that {} waits for another client. So this lock does not work like `{}`, and its \
-                 holder is unknown. Declare a recipe for `{}` on the Recipes page first",
+                "ZooKeeper's watches show that the supposed holder waits for another client: {}. So this lock does not work \
+                 like `{}`, and its holder is unknown. Declare a recipe for `{}` on the Recipes page first",
                 client.text(),
                 recipe.text(),
                 lock.text()
@@ -57,12 +57,11 @@ impl Wording for LockRefusal {
                  deleted. If you know the program, declare its recipe",
                 lock.text()
             ),
-            Self::NoParentToPin => "the znode has no parent that could be pinned".into(),
+            Self::NoParentToPin => "the znode's directory no longer exists; plan again".into(),
             Self::NotRevocable { description } => description.text().to_owned(),
-            Self::HolderHasData => "the client would ignore the request, and its data would be lost: its znode has data, which Curator does not \
-                 write for a revocable lock. Stop its client, or release the lock by force".into(),
-            Self::HolderNotListening => "the client would ignore the request: its session does not watch its own znode. Stop its client, or release \
-                 the lock by force".into(),
+            Self::HolderHasData => "this client does not support release requests. Stop it, or release the lock by force".into(),
+            Self::HolderNotListening => "this client does not listen for release requests: its session does not watch its own znode. Stop it, or \
+                 release the lock by force".into(),
             Self::NoCure => "deleting this znode resolves no known problem. A cure exists only for a wedged Curator semaphore, and for a \
                  reader of kazoo before 2.9 that waits for a later writer".into(),
             Self::HolderIsPersistent => "the znode is persistent, so it remains when its client ends. Its data may show who created it".into(),
@@ -71,7 +70,7 @@ impl Wording for LockRefusal {
             Self::SessionHoldsNothing { session } => format!(
                 "session {session} holds no known lock; there is nothing to release"
             ),
-            Self::NothingReleasable { session, first, more } => nothing_releasable(*session, first, *more),
+            Self::NothingReleasable { session, first } => nothing_releasable(*session, first),
             Self::TooManyLocks { session, count, first } => format!(
                 "session {session} holds {count} locks and leases that may be released, which are too many for one \
                  transaction. Stop its client, which releases them all, or release them one by one, `{}` first",
@@ -81,17 +80,11 @@ impl Wording for LockRefusal {
     }
 }
 
-fn nothing_releasable(session: SessionId, first: &RefusedZnode, more: u32) -> String {
-    let path = first.path.text();
-    let first = match &first.refusal {
-        Some(refusal) => format!("`{path}`: {refusal}"),
-        None => format!("`{path}`"),
-    };
+fn nothing_releasable(session: SessionId, first: &RefusedZnode) -> String {
+    let summary = format!("no lock of session {session} can be released");
 
-    match more {
-        0 => first,
-        more => format!(
-            "nothing that session {session} holds may be released. {first}; and {more} more"
-        ),
+    match &first.refusal {
+        Some(refusal) => format!("{summary}. `{}`: {refusal}", first.path.text()),
+        None => summary,
     }
 }

@@ -64,7 +64,7 @@ impl Wording for ZnodeRefusal {
             Self::BadTtl => format!("`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS),
             Self::NoSavedZnodes => "this action saved no znodes that could be restored".into(),
             Self::EditedAgain { path } => format!(
-                "`{}` has changed since, and restoring its old data would overwrite that change; edit the data instead",
+                "`{}` was changed again, and restoring its old data would overwrite that change; edit the data instead",
                 path.text()
             ),
             Self::NameReused { path } => format!(
@@ -91,7 +91,7 @@ fn target_changed(path: &FactPath, change: TargetChange) -> String {
         TargetChange::Owner => "another session owns it",
         TargetChange::Data => "its data was changed",
     };
-    format!("`{path}` has changed since you opened it: {change}. Look at it again")
+    format!("`{path}` has changed since you opened it: {change}. Reload it, and plan again")
 }
 
 fn member_of_recipe(path: &FactPath, owner: &RecipeDirectory) -> String {

@@ -57,12 +57,6 @@ fn lock_refusals() {
         LockRefusal::NothingReleasable {
             session: session(),
             first: refused(),
-            more: 0,
-        },
-        LockRefusal::NothingReleasable {
-            session: session(),
-            first: refused(),
-            more: 2,
         },
         LockRefusal::TooManyLocks {
             session: session(),
