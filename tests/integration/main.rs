@@ -29,6 +29,7 @@ mod incidents;
 mod item_actions;
 mod job_approvals;
 mod kazoo_recipes;
+mod masked_plans;
 mod mirror;
 mod oidc;
 mod old_audit;
