@@ -329,9 +329,9 @@ pub fn step(step: &Step) -> (&'static str, String) {
         ),
         Step::Create {
             prefix,
-            data,
             acl_of,
             mode,
+            ..
         } => {
             let number = if *mode == CreateMode::Sequential {
                 "…"
@@ -341,10 +341,7 @@ pub fn step(step: &Step) -> (&'static str, String) {
 
             (
                 "Create",
-                format!(
-                    "{prefix}{number} with {} bytes and the ACL of {acl_of}",
-                    data.0.len()
-                ),
+                format!("{prefix}{number} with the new data and the ACL of {acl_of}"),
             )
         }
         Step::SetData {

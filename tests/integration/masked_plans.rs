@@ -1,11 +1,31 @@
 //! Plans for users who may act on znodes, but may not see their data.
 
 use harness::lock_fixture::release_action;
-use serde_json::json;
+use harness::{ApiClient, zookeeper};
+use serde_json::{Value, json};
+use zooscope_protocol::action::{Create, CreateMode, Restore, SetData};
+use zooscope_protocol::operation::ApprovalRequired;
+use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use crate::auth::start_with_users;
 
 const MASK: &str = "[[mask]]\npath = '/app/secret/**'\nunless = 'admin'\n";
+
+const OPERATOR_RIGHTS: &str =
+    "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete', 'restore', 'set_acl'] }\n";
+const PIN: &[u8] = b"4711";
+const PIN_IN_BASE64: &str = "NDcxMQ";
+const PIN_SHA256: &str = "de650d61f5bd166a91f8ccec3158297db18b9d50eaedca238cd29dc3a214a916";
+
+fn reveals_pin(text: &str) -> bool {
+    text.contains(PIN_IN_BASE64) || text.contains(PIN_SHA256)
+}
+
+async fn plan_text(user: &ApiClient, action: &Action) -> String {
+    let reply = user.post("/clusters/test/plans", action).await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    reply.text
+}
 
 #[tokio::test]
 async fn masked_identifier_keeps_the_sentences() {
@@ -35,4 +55,66 @@ async fn masked_identifier_keeps_the_sentences() {
         plan.effects[0].to_string(),
         format!("(masked) (session {waiter}) gets the lock next.")
     );
+}
+
+#[tokio::test]
+async fn approver_does_not_get_masked_data() {
+    let approval = "[[policy]]\npath = '/app/**'\nrequire = { approvals = 1 }\n";
+    let fixture = start_with_users(&format!("{MASK}{approval}")).await;
+    zookeeper::put(&fixture.client().await, "/app/secret/pin", b"old").await;
+    let [bob, eve] = fixture.console.sign_in_each(["bob", "eve"]).await;
+
+    let edit = Action::SetData(SetData {
+        target: bob.wait_for_target("/app/secret/pin").await,
+        data: Bytes(PIN.to_vec()),
+    });
+    let create = Action::Create(Create {
+        path: ZnodePath::parse("/app/secret/new").unwrap(),
+        data: Bytes(PIN.to_vec()),
+        mode: CreateMode::Persistent,
+    });
+
+    for (action, key) in [(edit, "edit"), (create, "create")] {
+        let plan = bob.plan(&action).await.unwrap();
+        let requested = bob.post_confirmation(&plan, key).await;
+        assert_eq!(requested.status, 202, "{}", requested.text);
+
+        let request = requested.json::<ApprovalRequired>().approval.operation;
+        let url = format!("/clusters/test/plans/{}", request.id);
+        assert!(reveals_pin(&bob.get(&url).await.text));
+
+        let request = eve.get(&url).await.text;
+        assert!(request.contains(&plan.digest), "{request}");
+        assert!(!reveals_pin(&request), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn restore_plan_has_no_hash_of_masked_data() {
+    let fixture = start_with_users(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
+    zookeeper::put(&fixture.client().await, "/app/secret/pin", PIN).await;
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+
+    let delete = Action::Delete(bob.wait_for_target("/app/secret/pin").await);
+    let (_, deleted) = ann.execute_action(&delete).await;
+    let restore = Action::Restore(Restore {
+        audit_id: deleted.audit_id,
+    });
+    assert!(reveals_pin(&plan_text(&bob, &restore).await));
+
+    let plan = plan_text(&ann, &restore).await;
+    assert!(!reveals_pin(&plan), "{plan}");
+    assert_eq!(
+        serde_json::from_str::<Value>(&plan).unwrap()["data_masked"],
+        true
+    );
+
+    ann.execute_action(&restore).await;
+    let (data, _) = fixture
+        .client()
+        .await
+        .get_data("/app/secret/pin")
+        .await
+        .unwrap();
+    assert_eq!(data, PIN);
 }

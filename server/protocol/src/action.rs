@@ -160,6 +160,31 @@ impl Action {
         self.into()
     }
 
+    fn truncate_data(&mut self, length: usize) {
+        match self {
+            Self::Create(Create { data, .. })
+            | Self::SetData(SetData { data, .. })
+            | Self::Put(Put { data, .. }) => data.0.truncate(length),
+            Self::Batch(Batch { actions }) => {
+                actions
+                    .iter_mut()
+                    .for_each(|action| action.truncate_data(length));
+            }
+            Self::Release(_)
+            | Self::Revoke(_)
+            | Self::Evict(_)
+            | Self::Cure(_)
+            | Self::Requeue(_)
+            | Self::GiveBack(_)
+            | Self::DeadLetter(_)
+            | Self::Replay(_)
+            | Self::Delete(_)
+            | Self::DeleteTree(_)
+            | Self::SetAcl(_)
+            | Self::Restore(_) => {}
+        }
+    }
+
     /// Removes the password hashes from new ACLs.
     fn remove_password_hashes(&mut self) {
         match self {

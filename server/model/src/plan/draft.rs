@@ -112,6 +112,7 @@ impl Draft {
             confirm,
             identities,
             excluded,
+            data_masked: false,
         }
     }
 }

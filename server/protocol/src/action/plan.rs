@@ -26,8 +26,8 @@ pub use warning::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
-    /// SHA-256 of the cluster, the action, the steps and the guards, in hexadecimal. Warnings and effects are left out, so that
-    /// one more waiter does not invalidate the plan. So are all sentences.
+    /// SHA-256 of the cluster, the action, the steps, the facts of the guards and a secret of the server, in hexadecimal. Warnings
+    /// and effects are left out, so that one more waiter does not invalidate the plan.
     pub digest: String,
     pub action: Action,
     /// The affected lock or queue, or the first of several.
@@ -46,6 +46,9 @@ pub struct Plan {
     /// Requested znodes that the plan skips.
     #[serde(default)]
     pub excluded: Vec<ExcludedZnode>,
+    /// Whether new data is masked for the reader. It is then empty in the action and in the steps, and so is its hash.
+    #[serde(default)]
+    pub data_masked: bool,
 }
 
 /// A znode that is left out, and why.
@@ -206,6 +209,17 @@ impl Plan {
             _ => None,
         });
         acls.flatten().for_each(AclEntry::remove_password_hash);
+    }
+
+    /// Shortens the new data in the action and in the steps to at most `length` bytes.
+    pub fn truncate_data(&mut self, length: usize) {
+        self.action.truncate_data(length);
+
+        for step in &mut self.steps {
+            if let Step::Create { data, .. } = step {
+                data.0.truncate(length);
+            }
+        }
     }
 
     /// Whether a confirmation must be typed even if no rule requires it. Actions that lose no data are exempt.

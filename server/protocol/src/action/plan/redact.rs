@@ -1,6 +1,6 @@
 //! Removes hidden paths and masked data from plans.
 
-use super::{ExcludedZnode, ExpectedZnode, Plan};
+use super::{ExcludedZnode, ExpectedZnode, Plan, Step};
 use crate::bulk::BulkPlan;
 use crate::redact::{Reader, Redact};
 
@@ -10,16 +10,25 @@ impl Redact for Plan {
         // The pattern names every field, so that a new one is not forgotten.
         let Self {
             digest: _,
-            action: _,
+            action,
             scope: _,
-            steps: _,
+            steps,
             guards,
             warnings,
             effects,
             confirm: _,
             identities,
             excluded,
+            data_masked,
         } = self;
+
+        for step in steps {
+            *data_masked |= remove_masked_data(step, reader);
+        }
+        // The steps name the znodes to which the data of the action is written.
+        if *data_masked {
+            action.truncate_data(0);
+        }
 
         guards.redact(reader);
         warnings.redact(reader);
@@ -47,5 +56,74 @@ fn redact_excluded(excluded: &mut Vec<ExcludedZnode>, reader: &dyn Reader) {
     excluded.retain(|znode| reader.can_see(&znode.path));
     for znode in excluded {
         znode.refusal.redact(reader);
+    }
+}
+
+/// Returns whether the step writes masked data.
+fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
+    // The patterns name every field, so that a new one is not forgotten.
+    match step {
+        Step::Create {
+            prefix,
+            data,
+            acl_of: _,
+            mode: _,
+        } => {
+            let is_masked = !reader.can_see_data(prefix);
+            if is_masked {
+                data.0.clear();
+            }
+            is_masked
+        }
+        // A short value can be found from its hash.
+        Step::SetData {
+            path,
+            sha256,
+            version: _,
+            size: _,
+        }
+        | Step::Recreate {
+            path,
+            sha256,
+            size: _,
+        } => {
+            let is_masked = !reader.can_see_data(path);
+            if is_masked {
+                sha256.clear();
+            }
+            is_masked
+        }
+        Step::Pin { path: _, czxid: _ }
+        | Step::Touch {
+            path: _,
+            version: _,
+        }
+        | Step::Delete {
+            path: _,
+            version: _,
+        }
+        | Step::RequestRelease {
+            path: _,
+            version: _,
+        }
+        | Step::Check {
+            path: _,
+            version: _,
+        }
+        | Step::TryLock { path: _ }
+        | Step::Move { from: _, prefix: _ }
+        | Step::Rename { from: _, path: _ }
+        | Step::CreateDirectory { path: _, acl_of: _ }
+        | Step::CreateOrigin {
+            path: _,
+            of: _,
+            queue: _,
+            prefix: _,
+        }
+        | Step::SetAcl {
+            path: _,
+            acl_version: _,
+            acl: _,
+        } => false,
     }
 }
