@@ -10,6 +10,7 @@ mod acl;
 mod approvals;
 mod bulk;
 mod commit_marker;
+mod digest_key;
 mod executor;
 mod failpoint;
 mod operation;
@@ -37,6 +38,7 @@ use zooscope_protocol::operation::{
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
 
+pub use digest_key::load_digest_key;
 pub use executor::resolve_open_actions;
 pub use state::Verdict;
 

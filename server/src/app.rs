@@ -30,6 +30,7 @@ use crate::config::{self, Config};
 use crate::metrics::Metrics;
 use crate::quota::Quota;
 use crate::recipes::Recipes;
+use crate::secret::Secret;
 use crate::zookeeper;
 
 /// The state that all requests share.
@@ -44,6 +45,8 @@ pub struct AppState {
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
     pub recipes: Recipes,
+    /// Part of the digest of each plan.
+    pub digest_key: Secret,
     /// The running exports of znodes.
     pub exports: Quota<()>,
     /// The running searches by user. The key `""` counts all users.

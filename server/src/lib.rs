@@ -260,8 +260,10 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         clusters.push(MirroredCluster::new(settings.clone(), cluster));
     }
 
+    let digest_key = actions::load_digest_key(&config.data_dir);
     let app = Arc::new(AppState {
         config,
+        digest_key,
         clusters,
         audit,
         authenticator,

@@ -118,3 +118,22 @@ async fn restore_plan_has_no_hash_of_masked_data() {
         .unwrap();
     assert_eq!(data, PIN);
 }
+
+#[tokio::test]
+async fn digest_cannot_be_computed_from_a_guess() {
+    let fixture = start_with_users(MASK).await;
+    let other = start_with_users(MASK).await;
+    let create = Action::Create(Create {
+        path: ZnodePath::parse("/app/secret/pin").unwrap(),
+        data: Bytes(PIN.to_vec()),
+        mode: CreateMode::Persistent,
+    });
+
+    // Anybody can run a console with the same cluster name, and plan the action with each guess.
+    let plan = fixture.console.sign_in("bob").await.plan(&create).await;
+    let guess = other.console.sign_in("bob").await.plan(&create).await;
+    let [plan, guess] = [plan, guess].map(Result::unwrap);
+
+    assert_eq!(plan.steps, guess.steps);
+    assert_ne!(plan.digest, guess.digest);
+}

@@ -45,33 +45,31 @@ use items::TakenPolicy;
 
 /// Reads only `state`: nothing is sent to ZooKeeper.
 ///
+/// `salt` goes into the digest. It must differ between clusters, and must be secret if a reader of the digest may not see all data.
+///
 /// # Errors
 /// If the target is missing, protected or has changed, or the action is invalid or does not apply to its recipe.
-pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    Ok(draft(state, action, TakenPolicy::Refuse)?.finish(cluster, action))
+pub fn plan(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
+    Ok(draft(state, action, TakenPolicy::Refuse)?.finish(salt, action))
 }
 
 /// Plans an action that follows a returning item to its znode at execution time.
 ///
 /// # Errors
 /// Those of [`plan`], except that a returning item is not refused for being taken.
-pub fn plan_following(
-    state: &ClusterState,
-    cluster: &str,
-    action: &Action,
-) -> Result<Plan, Refusal> {
+pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else {
-        return plan(state, cluster, action);
+        return plan(state, salt, action);
     };
 
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
     draft.effects.push(Effect::WhenFree);
     if !following.by_data {
-        return Ok(draft.finish(cluster, action));
+        return Ok(draft.finish(salt, action));
     }
 
     draft.guards.push(Guard::SameData);
-    Ok(draft.finish_following(cluster, action))
+    Ok(draft.finish_following(salt, action))
 }
 
 /// The warnings that the plan of an action would have. Fails like [`plan`].

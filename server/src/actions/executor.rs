@@ -425,7 +425,7 @@ async fn wait_until_free(
         .into());
     }
 
-    let next = plan_following(&revision, context.name(), &plan.action)?;
+    let next = plan_following(&revision, &context.digest_salt(), &plan.action)?;
     if next.digest != plan.digest {
         return Err(ExecutionRefusal::QueueChanged.into());
     }

@@ -113,7 +113,7 @@ impl ActionContext {
     ) -> Result<Plan, Refusal> {
         let plan = match action {
             Action::Restore(restore) => self.make_restore_plan(revision, action, restore).await?,
-            _ => plan_following(revision, self.name(), action)?,
+            _ => plan_following(revision, &self.digest_salt(), action)?,
         };
         if let [
             Step::SetAcl {
@@ -146,7 +146,7 @@ impl ActionContext {
 
         plan_restore(
             revision,
-            self.name(),
+            &self.digest_salt(),
             action,
             restoration,
             &saved.collect::<Vec<_>>(),

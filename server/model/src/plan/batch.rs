@@ -30,11 +30,7 @@ pub(super) fn batch(
 ///
 /// # Errors
 /// If the action is not a batch of deletions or ACL changes, or one of them is refused.
-pub fn plan_tree_part(
-    state: &ClusterState,
-    cluster: &str,
-    action: &Action,
-) -> Result<Plan, Refusal> {
+pub fn plan_tree_part(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     let Action::Batch(batch) = action else {
         return Err(BatchRefusal::NotSubtreeBatch.into());
     };
@@ -44,7 +40,7 @@ pub fn plan_tree_part(
         Action::SetAcl(action) => set_acl::set_acl_part(state, action),
         _ => Err(BatchRefusal::NotSubtreeBatch.into()),
     })?;
-    Ok(draft.finish(cluster, action))
+    Ok(draft.finish(salt, action))
 }
 
 fn combine(

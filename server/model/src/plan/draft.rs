@@ -27,7 +27,7 @@ pub(super) struct Draft {
 
 #[derive(Serialize)]
 struct DigestInput<'a> {
-    cluster: &'a str,
+    salt: &'a str,
     action: &'a Action,
     #[serde(flatten)]
     draft: &'a Draft,
@@ -37,7 +37,7 @@ struct DigestInput<'a> {
 /// execution.
 #[derive(Serialize)]
 struct ItemDigestInput<'a> {
-    cluster: &'a str,
+    salt: &'a str,
     action: &'a Action,
     scope: &'a ZnodePath,
     guards: Vec<GuardCode>,
@@ -65,10 +65,10 @@ impl Draft {
         )
     }
 
-    pub(super) fn finish_following(self, cluster: &str, action: &Action) -> Plan {
+    pub(super) fn finish_following(self, salt: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(Guard::code).collect();
         let digest = digest(&ItemDigestInput {
-            cluster,
+            salt,
             action,
             scope: &self.scope,
             guards,
@@ -80,13 +80,13 @@ impl Draft {
         Plan {
             digest,
             confirm,
-            ..self.finish(cluster, action)
+            ..self.finish(salt, action)
         }
     }
 
-    pub(super) fn finish(self, cluster: &str, action: &Action) -> Plan {
+    pub(super) fn finish(self, salt: &str, action: &Action) -> Plan {
         let digest = digest(&DigestInput {
-            cluster,
+            salt,
             action,
             draft: &self,
         });

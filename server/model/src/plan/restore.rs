@@ -69,7 +69,7 @@ impl Restoration {
 /// If `saved` is empty, or the current tree does not allow the restoration.
 pub fn plan_restore(
     state: &ClusterState,
-    cluster: &str,
+    salt: &str,
     action: &Action,
     restoration: Restoration,
     saved: &[SavedZnode],
@@ -84,7 +84,7 @@ pub fn plan_restore(
         Restoration::SetAcl => set_acls(state, first, &saved),
         Restoration::Recreate => recreate(state, first, &saved),
     };
-    Ok(draft?.finish(cluster, action))
+    Ok(draft?.finish(salt, action))
 }
 
 fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> {

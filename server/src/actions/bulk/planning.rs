@@ -328,7 +328,11 @@ impl ActionContext {
             },
         });
 
-        let digest = plan_digest((self.name(), &self.principal.subject), &action, &items);
+        let digest = plan_digest(
+            (&self.digest_salt(), &self.principal.subject),
+            &action,
+            &items,
+        );
         action.remove_password_hashes();
         let plan = BulkPlan {
             digest,
@@ -360,7 +364,7 @@ impl ActionContext {
         let action = self.resolve_defaults(revision, action)?;
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
         self.check_action(&action)?;
-        let plan = plan(revision, self.name(), &action)?;
+        let plan = plan(revision, &self.digest_salt(), &action)?;
         let requirements = self.check_plan(&plan)?;
         Ok((action, plan, requirements))
     }
@@ -547,14 +551,10 @@ impl Batching {
     }
 }
 
-fn plan_digest(
-    cluster_and_subject: (&str, &str),
-    action: &BulkAction,
-    items: &[BulkItem],
-) -> String {
+fn plan_digest(salt_and_subject: (&str, &str), action: &BulkAction, items: &[BulkItem]) -> String {
     let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
     // These types can always be serialised.
-    let json = serde_json::to_vec(&(cluster_and_subject, action, actions)).unwrap_or_default();
+    let json = serde_json::to_vec(&(salt_and_subject, action, actions)).unwrap_or_default();
     sha256_hex(&json)
 }
 

@@ -260,9 +260,10 @@ impl BulkRun {
 
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
         let action = Action::Batch(Batch { actions });
+        let salt = self.context.digest_salt();
         match self.job.batching {
-            Batching::Subtree => plan_tree_part(revision, self.context.name(), &action),
-            Batching::Items | Batching::Single => plan(revision, self.context.name(), &action),
+            Batching::Subtree => plan_tree_part(revision, &salt, &action),
+            Batching::Items | Batching::Single => plan(revision, &salt, &action),
         }
     }
 
