@@ -1,11 +1,11 @@
 //! Plans for users who may act on znodes, but may not see their data.
 
 use harness::lock_fixture::release_action;
-use harness::{ApiClient, zookeeper};
+use harness::{ApiClient, TIMEOUT, zookeeper};
 use serde_json::{Value, json};
-use zooscope_protocol::action::{Create, CreateMode, Restore, SetData};
+use zooscope_protocol::action::{Create, CreateMode, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::operation::ApprovalRequired;
-use zooscope_protocol::{Action, Bytes, ZnodePath};
+use zooscope_protocol::{AclEntry, Action, Bytes, RefusalCode, Target, ZnodePath};
 
 use crate::auth::start_with_users;
 
@@ -136,4 +136,75 @@ async fn digest_cannot_be_computed_from_a_guess() {
 
     assert_eq!(plan.steps, guess.steps);
     assert_ne!(plan.digest, guess.digest);
+}
+
+#[tokio::test]
+async fn acl_of_masked_znode_cannot_be_changed() {
+    let fixture = start_with_users(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
+    let client = fixture.client().await;
+    for path in ["/app/open", "/app/secret/pin"] {
+        zookeeper::put(&client, path, PIN).await;
+    }
+
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+    let secret = bob.wait_for_target("/app/secret/pin").await;
+    let open = bob.wait_for_target("/app/open").await;
+    let tree = bob.wait_for_target("/app").await;
+
+    let acl = vec![AclEntry {
+        scheme: "world".to_owned(),
+        id: "anyone".to_owned(),
+        permissions: 29,
+    }];
+    let set_acl = |target| {
+        Action::SetAcl(SetAcl {
+            target,
+            acl_version: 0,
+            acl: acl.clone(),
+        })
+    };
+    let set_acls = json!({"action": {"type": "set_acl", "acl_version": 0, "acl": acl}, "select": {"tree": tree}});
+    let code = async |action: &Action| ann.plan(action).await.err().map(|problem| problem.code);
+    let job_code = async |job: &Value| ann.plan_bulk(job).await.err().map(|problem| problem.code);
+    let forbidden = Some(RefusalCode::Forbidden);
+
+    assert_eq!(code(&set_acl(open)).await, None);
+    assert_eq!(code(&set_acl(secret.clone())).await, forbidden);
+    assert_eq!(job_code(&set_acls).await, forbidden);
+
+    let (_, changed) = bob.execute_action(&set_acl(secret)).await;
+    let undo = Action::Restore(Restore {
+        audit_id: changed.audit_id,
+    });
+    assert_eq!(code(&undo).await, forbidden);
+
+    let job = bob.plan_bulk(&set_acls).await.unwrap();
+    assert_eq!(bob.run_bulk(&job, TIMEOUT).await.done, job.count);
+
+    let undo = json!({"action": {"type": "restore"}, "select": {"job": job.digest}});
+    assert_eq!(job_code(&undo).await, forbidden);
+    assert!(bob.plan_bulk(&undo).await.is_ok());
+}
+
+#[tokio::test]
+async fn masked_item_cannot_be_moved_out_of_its_mask() {
+    let mask = "[[mask]]\npath = '/app/jobs/entry-100-*'\nunless = 'admin'\n";
+    let fixture = start_with_users(mask).await;
+    let item = "/app/jobs/entry-100-0000000000";
+    zookeeper::put(&fixture.client().await, item, PIN).await;
+
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+    let target = Target::from(&bob.wait_for_items("/app/jobs", 1).await[0]);
+    let requeue = |priority| {
+        Action::Requeue(Requeue {
+            priority,
+            ..target.clone().into()
+        })
+    };
+
+    assert!(ann.plan(&requeue(None)).await.is_ok());
+    assert!(bob.plan(&requeue(Some(5))).await.is_ok());
+
+    let refused = ann.plan(&requeue(Some(5))).await.unwrap_err();
+    assert_eq!(refused.code, RefusalCode::Forbidden, "{refused:?}");
 }

@@ -219,6 +219,8 @@ impl Authorizer {
         cluster: &str,
     ) -> Result<(), Refusal> {
         self.check_dead_letter_exposure(plan, cluster)?;
+        self.check_unmasking(principal, plan, cluster)?;
+
         let permissions = Permission::for_action(&plan.action);
         self.check_protection(
             principal,
@@ -227,6 +229,26 @@ impl Authorizer {
             cluster,
             &plan.warnings,
         )
+    }
+
+    /// Refuses a plan that would let the user read data that is masked for them.
+    pub fn check_unmasking(
+        &self,
+        principal: &Principal,
+        plan: &Plan,
+        cluster: &str,
+    ) -> Result<(), Refusal> {
+        let visibility = self.visibility(principal, cluster);
+
+        plan.steps.iter().try_for_each(|step| match step {
+            Step::SetAcl { path, .. } => visibility.check_acl_change(path),
+            Step::Move { from, prefix: to } | Step::Rename { from, path: to }
+                if !visibility.can_see_data(from) && visibility.can_see_data(to) =>
+            {
+                Err(AccessRefusal::MoveUnmasksData { path: from.into() }.into())
+            }
+            _ => Ok(()),
+        })
     }
 
     /// Refuses to change znodes of other systems, unless a rule of the policy allows the action by name.

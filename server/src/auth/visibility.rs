@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use zooscope_model::views::{self, Query};
 use zooscope_model::{Revision, TreeRules};
+use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::recipe::Declaration;
 use zooscope_protocol::redact::{Reader, Redact};
@@ -62,6 +63,14 @@ impl Visibility {
 
     pub fn can_see_data(&self, path: &ZnodePath) -> bool {
         self.can_see(path) && !self.masked.iter().any(|pattern| pattern.covers(path))
+    }
+
+    /// Fails for a masked znode, because a new ACL could let the caller read it with any ZooKeeper client.
+    pub fn check_acl_change(&self, path: &ZnodePath) -> Result<(), Refusal> {
+        if self.can_see_data(path) {
+            return Ok(());
+        }
+        Err(AccessRefusal::AclOfMaskedZnode { path: path.into() }.into())
     }
 
     /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.

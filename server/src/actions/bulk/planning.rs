@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt as _;
-use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
+use zooscope_model::{
+    Restoration, Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views,
+};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Restore, SetAcl, Warning,
@@ -202,6 +204,11 @@ impl ActionContext {
         let warnings = Statement::all(tree.warnings);
         authorizer.check_protection(principal, &permissions, znodes(), cluster, &warnings)?;
 
+        if permission == Permission::SetAcl {
+            let visibility = authorizer.visibility(principal, cluster);
+            znodes().try_for_each(|path| visibility.check_acl_change(path))?;
+        }
+
         let item = |(path, znode): &(ZnodePath, &Znode)| {
             let Stat {
                 czxid,
@@ -275,6 +282,8 @@ impl ActionContext {
         let requirements =
             authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
 
+        self.check_acl_restoration(&transactions).await?;
+
         let item = |AuditEntry { audit_id, .. }| BulkItem {
             action: Action::Restore(Restore { audit_id }),
             bytes: 0,
@@ -291,6 +300,29 @@ impl ActionContext {
             warnings: Vec::new(),
             effects: vec![Effect::of_job(&BulkAction::Restore {})],
         }))
+    }
+
+    /// Refuses to write back the ACLs of znodes that are masked for the caller.
+    async fn check_acl_restoration(&self, transactions: &[AuditEntry]) -> Result<(), Refusal> {
+        let visibility = self.app.authorizer.visibility(&self.principal, self.name());
+        if visibility.is_unrestricted() {
+            return Ok(());
+        }
+
+        for transaction in transactions {
+            let restore = Restore {
+                audit_id: transaction.audit_id.clone(),
+            };
+
+            // The job reports a transaction that cannot be restored when it gets there.
+            if let Ok((Restoration::SetAcl, saved)) = self.restorable_snapshots(&restore).await {
+                saved
+                    .iter()
+                    .try_for_each(|znode| visibility.check_acl_change(&znode.path))?;
+            }
+        }
+
+        Ok(())
     }
 
     fn new_job(&self, draft: JobDraft) -> BulkJob {

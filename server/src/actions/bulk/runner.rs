@@ -269,6 +269,9 @@ impl BulkRun {
 
     async fn execution(&self, plan: Plan, attempt: u32) -> Result<Execution, Refusal> {
         let ActionContext { app, principal, .. } = &self.context;
+        app.authorizer
+            .check_unmasking(principal, &plan, self.context.name())?;
+
         let paths = permission::affected_paths(&plan);
         let permit = match self.permit.subset(self.context.name(), &paths) {
             Some(permit) => permit,

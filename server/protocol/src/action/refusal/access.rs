@@ -16,6 +16,10 @@ reasons!(
         /// The plan changes znodes of another system, which only a rule that names the permission allows.
         NotAllowedByName { warning: Box<Statement<Warning>>, path: FactPath, permission: Permission } => NotAllowed,
         DeadLetterExposed { directory: FactPath } => NotAllowed,
+        /// A new ACL could let any ZooKeeper client read the data.
+        AclOfMaskedZnode { path: FactPath } => Forbidden,
+        /// The new path of a masked znode would not be masked.
+        MoveUnmasksData { path: FactPath } => Forbidden,
         ReadOnlyMode => ReadOnly,
         ActionsFrozen { by: Verbatim, at: Timestamp, reason: Verbatim } => Frozen,
         ReasonRequired => NoReason,

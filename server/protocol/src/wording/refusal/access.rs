@@ -45,6 +45,14 @@ impl Wording for AccessRefusal {
                 "data of this queue is hidden from some roles, and would be visible to them in `{}`; add a `[[policy]]` or `[[mask]]` for that directory to the configuration first",
                 directory.text()
             ),
+            Self::AclOfMaskedZnode { path } => &format!(
+                "you may not see the data of `{}`, so you cannot change its ACL; ask a user who may",
+                path.text()
+            ),
+            Self::MoveUnmasksData { path } => &format!(
+                "you may not see the data of `{}`, and it would be visible at its new path; ask a user who may",
+                path.text()
+            ),
             Self::ReadOnlyMode => "read-only mode: actions are disabled",
             Self::ActionsFrozen { by, at, reason } => &format!(
                 "{} froze all actions at {at:#} ({}); an administrator can unfreeze them",

@@ -260,6 +260,12 @@ fn access_refusals() {
         DeadLetterExposed {
             directory: path("dead"),
         },
+        AclOfMaskedZnode {
+            path: path("config"),
+        },
+        MoveUnmasksData {
+            path: path("jobs/entry-3"),
+        },
         ReadOnlyMode,
         ActionsFrozen {
             by: Verbatim::new("ann"),
