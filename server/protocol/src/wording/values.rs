@@ -134,6 +134,12 @@ impl Redact for Client {
     fn redact(&mut self, reader: &dyn Reader) {
         self.znode.redact(reader);
         self.name.redact(reader);
+
+        // The session would show who has a znode at a hidden path.
+        if self.znode.is_hidden() {
+            self.name = None;
+            self.session = None;
+        }
     }
 }
 

@@ -35,6 +35,8 @@ impl Redact for Plan {
         effects.redact(reader);
         identities.redact(reader);
         redact_excluded(excluded, reader);
+        #[cfg(feature = "facts")]
+        recount_excluded(warnings, excluded);
     }
 }
 
@@ -126,4 +128,22 @@ fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
             acl: _,
         } => false,
     }
+}
+
+/// The count in the warning must not include hidden locks.
+#[cfg(feature = "facts")]
+fn recount_excluded(
+    warnings: &mut Vec<crate::fact::Statement<super::Warning>>,
+    excluded: &[ExcludedZnode],
+) {
+    let count = u32::try_from(excluded.len()).unwrap_or(u32::MAX);
+
+    warnings.retain_mut(|warning| {
+        if warning.code() != super::WarningCode::LeftAlone {
+            return true;
+        }
+
+        *warning = super::Warning::LeftAlone { count }.into();
+        count > 0
+    });
 }
