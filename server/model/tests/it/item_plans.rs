@@ -328,22 +328,25 @@ fn give_back(
     try_plan(revision, &Action::GiveBack(GiveBack { target, to, force }))
 }
 
+/// A fixture, a queue whose first item is taken, its claim, and the session of the consumer.
+const TAKEN_ITEMS: [(&str, &str, &str, i64); 2] = [
+    (
+        "kazoo-2.11-locking-queue",
+        "/r/kazoo-2.11/lqueue",
+        "/r/kazoo-2.11/lqueue/taken/entry-010-0000000001",
+        0x0100_0009_7ebb_004d,
+    ),
+    (
+        "curator-5.7-queue-lockpath",
+        "/r/curator-5.7/queue-locked",
+        "/r/curator-5.7/queue-locked-locks/queue-0000000000",
+        0x0100_0009_7ebb_00e4,
+    ),
+];
+
 #[test]
 fn taken_item_is_returned_if_owner_is_gone_or_forced() {
-    for (file, queue, claim, session) in [
-        (
-            "kazoo-2.11-locking-queue",
-            "/r/kazoo-2.11/lqueue",
-            "/r/kazoo-2.11/lqueue/taken/entry-010-0000000001",
-            0x0100_0009_7ebb_004d,
-        ),
-        (
-            "curator-5.7-queue-lockpath",
-            "/r/curator-5.7/queue-locked",
-            "/r/curator-5.7/queue-locked-locks/queue-0000000000",
-            0x0100_0009_7ebb_00e4,
-        ),
-    ] {
+    for (file, queue, claim, session) in TAKEN_ITEMS {
         let recorded = fixture(file);
         let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
         assert_eq!(
@@ -430,7 +433,10 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             "{file}"
         );
     }
+}
 
+#[test]
+fn item_is_not_returned_without_claims() {
     let flat = fixture("curator-5.7-queue");
     assert_eq!(
         give_back(&flat, "/r/curator-5.7/queue", 0, Same, true),
@@ -438,26 +444,27 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
     );
 }
 
+/// The prefix and the data of the new item.
+fn put(file: &str, queue: &str, change: fn(&mut Put)) -> Result<(String, Vec<u8>), RefusalCode> {
+    let mut put = Put {
+        queue: at(queue),
+        data: Bytes(b"hi".to_vec()),
+        priority: None,
+        not_before: None,
+        id: None,
+    };
+    change(&mut put);
+
+    try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
+        let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
+            panic!("{:?}", plan.steps)
+        };
+        (prefix.as_str().to_owned(), data.0.clone())
+    })
+}
+
 #[test]
 fn new_item_is_named_and_framed_like_the_recipe() {
-    let put = |file: &str, queue: &str, change: fn(&mut Put)| {
-        let mut put = Put {
-            queue: at(queue),
-            data: Bytes(b"hi".to_vec()),
-            priority: None,
-            not_before: None,
-            id: None,
-        };
-        change(&mut put);
-
-        try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
-            let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
-                panic!("{:?}", plan.steps)
-            };
-            (prefix.as_str().to_owned(), data.0.clone())
-        })
-    };
-
     let check = |file: &str, queue: &str, change: fn(&mut Put), prefix: &str, data: &[u8]| {
         assert_eq!(
             put(file, queue, change),
@@ -525,6 +532,10 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         "queue-|1A20A70803E|",
         framed,
     );
+}
+
+#[test]
+fn invalid_item_is_not_put() {
     assert_eq!(
         put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()),
         Err(RefusalCode::BadRequest)
@@ -538,8 +549,10 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         put("curator-5.7-queue", "/r/nowhere", |_| ()),
         Err(RefusalCode::NoQueue)
     );
+}
 
-    // Recorded items show that the frame is Curator's own.
+#[test]
+fn recorded_item_has_the_same_frame() {
     let recorded = fixture("curator-5.7-queue");
     let znode = recorded
         .tree
