@@ -337,16 +337,17 @@ fn kind_options(filter: &str) -> impl IntoView + use<> {
 fn export_links(filters: Memo<String>) -> impl IntoView {
     let link = move |format: &'static str, name: &'static str| {
         let href = move || filters.with(|filters| api::audit_export_url(format, filters));
-        view! { <a class="segment" href=href download="" data-testid=format!("export-{format}")>{name}</a> }
+        view! { <a class="button small" href=href download="" data-testid=format!("export-{format}")>{name}</a> }
     };
 
     view! {
         <div
-            class="segments exports"
+            class="exports"
             role="group"
             aria-label="Export"
             title="Download all entries that match the filters"
         >
+            <span class="quiet">"Export"</span>
             {link("csv", "CSV")} {link("json", "JSON")} {link("ndjson", "NDJSON")}
         </div>
     }
