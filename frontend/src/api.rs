@@ -21,7 +21,6 @@ use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
-use crate::format::json_name;
 use crate::router::{encode, redirect_to_sign_in, site_url};
 use crate::timeline::TimeRange;
 
@@ -185,7 +184,6 @@ pub(crate) async fn contention(
     limit: usize,
 ) -> Result<ContentionMap> {
     let cluster = cluster_url(cluster);
-    let by = json_name(&by);
     get(&format!(
         "{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}"
     ))

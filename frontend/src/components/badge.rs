@@ -6,7 +6,7 @@ use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, ZnodePath
 use crate::components::{
     Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose, sized_icon,
 };
-use crate::format::{Level, json_name, recipe_title};
+use crate::format::{Level, recipe_title};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
@@ -90,7 +90,7 @@ pub(crate) fn detection_note(explanation: String) -> impl IntoView {
 /// `None` if the environment has no label.
 fn environment_label(environment: &Environment) -> Option<AnyView> {
     let label = text::environment(environment)?;
-    let class = format!("environment env-{}", json_name(&environment.colour));
+    let class = format!("environment env-{}", environment.colour);
     let production = environment.production;
 
     let label = view! {
@@ -99,7 +99,7 @@ fn environment_label(environment: &Environment) -> Option<AnyView> {
             class:production=production
             title=text::environment_hint(environment)
             data-testid="environment"
-            data-colour=json_name(&environment.colour)
+            data-colour=environment.colour.to_string()
         >
             {production.then(|| icon(Icon::SHIELD))} <span class="cut">{label}</span>
         </span>
@@ -131,10 +131,7 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     if let Some(info) = &*cluster.info.read()
         && text::environment(&info.environment).is_some()
     {
-        class.push_str(&format!(
-            " in-environment env-{}",
-            json_name(&info.environment.colour)
-        ));
+        class.push_str(&format!(" in-environment env-{}", info.environment.colour));
         if info.environment.production {
             class.push_str(" in-production");
         }

@@ -11,7 +11,7 @@ use crate::components::{
     CopyButton, Icon, age, dialog_section, dynamic, icon, level_class, level_mark, local_and_utc,
     prose,
 };
-use crate::format::{Level, json_name, or_unknown};
+use crate::format::{Level, or_unknown};
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -99,7 +99,7 @@ pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
 
 pub(crate) fn sentences<F: Fact>(statements: &[Statement<F>], class: &'static str) -> AnyView {
     let row = |statement: &Statement<F>| {
-        let code = json_name(&statement.code());
+        let code = statement.code().to_string();
         view! { <li data-code=code><span>{prose(&statement.to_string())}</span></li> }
     };
     view! { <ul class=format!("sentences {class}")>{statements.iter().map(row).collect_view()}</ul> }.into_any()
@@ -114,7 +114,7 @@ pub(crate) fn warning_list(warnings: &[Statement<Warning>]) -> impl IntoView + u
             }
             None => prose(&sentence).into_any(),
         };
-        view! { <li data-code=json_name(&warning.code())>{level_mark(Level::Warn)} <span>{text}</span></li> }
+        view! { <li data-code=warning.code().to_string()>{level_mark(Level::Warn)} <span>{text}</span></li> }
     };
 
     (!warnings.is_empty()).then(|| {
@@ -168,7 +168,7 @@ pub(crate) fn result_panel(
     let json = serde_json::to_string_pretty(result).unwrap_or_default();
 
     view! {
-        <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=json_name(&result.outcome) role="status">
+        <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=result.outcome.to_string() role="status">
             <p class="outcome-title">{label} <span class="strong">{title}</span></p>
             {body.map(|body| view! { <p>{prose(&body)}</p> })}
             {gone}

@@ -19,7 +19,7 @@ use crate::components::{
     button, dynamic, level_class, level_mark, modal, prose, review_head, skeleton, step_up_form,
     when,
 };
-use crate::format::{Level, json_name};
+use crate::format::Level;
 use crate::state::{Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
@@ -55,7 +55,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let dialog = Dialog::open(review.clone());
     let stage = dialog.stage;
 
-    let kind = json_name(&review.kind());
+    let kind = review.kind().to_string();
     let content = match review {
         Review::Action(review) => action::content(dialog, review),
         Review::Job(review) => job::content(dialog, review),

@@ -1,6 +1,5 @@
 //! Short names for paths, clients, recipes and browsers.
 
-pub use zooscope_protocol::codec::json_name;
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::{Member, RecipeNames, SessionId};
 

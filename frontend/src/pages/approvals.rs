@@ -13,7 +13,7 @@ use crate::components::{
     job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text, plan_details, prose,
     skeleton, when,
 };
-use crate::format::{Level, json_name};
+use crate::format::Level;
 use crate::pages::approvals::decision::decision_form;
 use crate::pages::approvals::znodes::current_znodes;
 use crate::router::{Page, Route, Router};
@@ -201,7 +201,7 @@ impl Card {
                 node_ref=element
                 data-testid="approval"
                 data-id=request.id.clone()
-                data-state=move || self.state.get().map(|state| json_name(&state))
+                data-state=move || self.state.get().map(|state| state.to_string())
                 aria-label=format!("{}: {scope}", request.requested_by)
             >
                 <header class="request-head">
@@ -362,5 +362,5 @@ fn state_chip(state: OperationState) -> impl IntoView {
         _ => Level::Info,
     };
 
-    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {json_name(&state)}</span> }
+    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {state.to_string()}</span> }
 }

@@ -9,7 +9,7 @@ use crate::components::{
     CopyButton, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix, prose,
     remedy_button, when,
 };
-use crate::format::{UNKNOWN, json_name, member_name, or_unknown};
+use crate::format::{UNKNOWN, member_name, or_unknown};
 use crate::state::ViewHandle;
 use crate::text;
 
@@ -137,7 +137,7 @@ fn remedy_row(
             class="remedy"
             class:refused=move || !offered.get()
             data-testid="remedy"
-            data-kind=json_name(&kind)
+            data-kind=kind.to_string()
             data-offered=move || offered.get().to_string()
         >
             <div class="remedy-text">

@@ -169,7 +169,9 @@ pub struct BulkProgress {
 /// The state of a bulk action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum BulkState {
     Running,
     /// It will stop after the current transaction.

@@ -160,15 +160,6 @@ impl Codec {
     }
 }
 
-/// The name of an enum variant in JSON.
-pub fn json_name(value: &impl Serialize) -> String {
-    let name = serde_json::to_value(value).ok();
-    name.as_ref()
-        .and_then(|name| name.as_str())
-        .unwrap_or_default()
-        .to_owned()
-}
-
 /// Reads a protobuf varint from the start of `data`.
 pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
     let mut number = 0_u64;

@@ -1,6 +1,6 @@
 //! Facts: what the console tells its users, as enums with typed fields. [`Statement`] sends one with its code and its sentence.
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::hash::Hash;
 
 use serde::Serialize;
@@ -18,7 +18,7 @@ pub use crate::wording::values::{Client, Excerpt, FactPath, Verbatim};
 /// One kind of fact, such as the warnings of plans.
 pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {
     /// The stable codes of this kind. In JSON they are in lower case with underscores.
-    type Code: Debug + Copy + Eq + Hash + Serialize + DeserializeOwned;
+    type Code: Debug + Display + Copy + Eq + Hash + Serialize + DeserializeOwned;
 
     fn code(&self) -> Self::Code;
 }

@@ -144,7 +144,9 @@ pub struct Percentiles {
 /// The grouping of the rows in a [`ContentionMap`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum ContentionBy {
     #[default]
     Lock,

@@ -42,7 +42,9 @@ pub struct Remedy {
 /// A way to release or unblock a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum RemedyKind {
     /// Ask the program to release it: the action `revoke`.
     Revoke,

@@ -11,7 +11,6 @@ use serde::Deserialize;
 use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
-use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Statement, Verbatim};
@@ -302,7 +301,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     let mut text = format!(
         "# Incident {id}: {title}\n\n{}\n\n- Cluster: {cluster}\n- Severity: {}\n- Start: {since:#}\n- End: {end}\n- Duration: {}\n",
         escape_markdown(&finding.statement.to_string()),
-        json_name(&finding.severity),
+        finding.severity,
         humantime::format_duration(duration),
     );
 

@@ -16,7 +16,6 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use zooscope_cluster::MirrorStats;
 use zooscope_model::views::{Statistics, StatisticsQuery};
-use zooscope_protocol::codec::json_name;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::{
@@ -325,7 +324,7 @@ impl ClusterGauges<'_> {
 
         for ((kind, state), count) in &statistics.locks {
             self.add_with(
-                &[("kind", &json_name(kind)), ("state", state)],
+                &[("kind", &kind.to_string()), ("state", state)],
                 "locks",
                 "Locks that are contended, held or free",
                 f64::from(*count),
@@ -361,7 +360,7 @@ impl ClusterGauges<'_> {
         );
 
         for findings in revision.get(&SeveritiesQuery) {
-            let severity = json_name(&findings.severity);
+            let severity = findings.severity.to_string();
             self.add_with(
                 &[("code", findings.code.into()), ("severity", &severity)],
                 "findings",

@@ -5,7 +5,7 @@ use zooscope_protocol::operation::{Operation, OperationState};
 
 use super::form::ConfirmFields;
 use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
-use crate::format::{Level, json_name};
+use crate::format::Level;
 use crate::router::{Page, Route};
 use crate::state::{Operations, Stage};
 use crate::text;
@@ -83,7 +83,7 @@ pub(super) fn approval_status(request: &Operation) -> impl IntoView + use<> {
             class=format!("request-state {}", level_class(level))
             role="status"
             data-testid="plan-request"
-            data-state=json_name(&request.state)
+            data-state=request.state.to_string()
             data-id=request.id.clone()
         >
             <p class="strong">{level_mark(level)} " " {title}</p>

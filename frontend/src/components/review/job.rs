@@ -13,7 +13,7 @@ use super::{Content, Dialog};
 use crate::components::{
     button, dialog_section, dynamic, level_mark, prose, sentences, skeleton, warning_list, when,
 };
-use crate::format::{Level, escape_invisible, format_number, json_name};
+use crate::format::{Level, escape_invisible, format_number};
 use crate::router::{Page, Route};
 use crate::state::{
     ConnectionState, JobReview, Review, Stage, Stream, Toasts, ViewHandle, use_cluster_view,
@@ -137,7 +137,7 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
 
     view! {
         <div class="sheet-read">
-            <section class="bulk-progress" data-testid="bulk-progress" data-state=move || state.get().map(|state| json_name(&state))>
+            <section class="bulk-progress" data-testid="bulk-progress" data-state=move || state.get().map(|state| state.to_string())>
                 {when(move || view.with(|content| content.is_none()), || skeleton(3))}
                 {when(move || state.get().is_some(), move || job_figures(progress))}
                 {dynamic(move || interruption(view, progress))}

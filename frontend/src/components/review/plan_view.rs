@@ -12,7 +12,7 @@ use crate::components::{
     identity_table, latest, level_mark, prose, sentences, steps_and_checks, warning_list,
     znode_table,
 };
-use crate::format::{Level, escape_invisible, json_name, member_name};
+use crate::format::{Level, escape_invisible, member_name};
 use crate::state::{ActionReview, Stage, ViewHandle};
 use crate::text;
 
@@ -188,7 +188,7 @@ fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
 
 fn sentence(effect: &Statement<action::Effect>) -> AnyView {
     view! {
-        <li data-code=json_name(&effect.code())>
+        <li data-code=effect.code().to_string()>
             <span class="marker more" aria-hidden="true"></span>
             <span class="plan-sentence">{prose(&effect.to_string())}</span>
         </li>

@@ -1,6 +1,6 @@
 //! Lists every sentence in snapshots, one for each kind of fact. `INSTA_UPDATE=always cargo test --lib wording` renews them.
 
-use std::fmt::{Display, Write};
+use std::fmt::Write;
 
 use strum::IntoEnumIterator;
 
@@ -69,7 +69,7 @@ impl Reader for Everything {
 /// Checks that each code has an example, and compares the sentences with the snapshot called `kind`.
 fn assert_sentences<F>(kind: &str, examples: Vec<F>)
 where
-    F: Fact<Code: IntoEnumIterator + Display>,
+    F: Fact<Code: IntoEnumIterator>,
 {
     for code in F::Code::iter() {
         let has_example = examples.iter().any(|fact| fact.code() == code);

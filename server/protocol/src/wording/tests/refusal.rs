@@ -1,5 +1,3 @@
-use std::fmt::Display;
-
 use strum::IntoEnumIterator;
 
 use super::{assert_sentences, path, session};
@@ -10,7 +8,7 @@ use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 /// Also checks that JSON returns each reason to its own group, which fails if two groups use the same name.
 pub(super) fn assert_refusals<F>(kind: &str, examples: Vec<F>)
 where
-    F: Fact<Code: IntoEnumIterator + Display> + Into<Refusal>,
+    F: Fact<Code: IntoEnumIterator> + Into<Refusal>,
 {
     for refusal in examples.iter().cloned().map(Into::<Refusal>::into) {
         let json = serde_json::to_value(&refusal).unwrap();
