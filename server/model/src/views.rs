@@ -21,7 +21,7 @@ mod statistics;
 mod walk;
 mod znodes;
 
-pub use locks::{hidden_names, lock, lock_around, lock_detection_reason, lock_member, lock_paths};
+pub use locks::{lock, lock_around, lock_detection_reason, lock_member, lock_paths};
 pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths};
 pub use recipe_trial::{TrialQuery, trial};
 pub use remedies::remedies;

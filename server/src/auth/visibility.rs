@@ -1,21 +1,18 @@
 //! The znodes that a caller may see. Hidden znodes are missing in all lists, counts and texts. Masked znodes have no data.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use zooscope_model::views::{self, Query};
+use zooscope_model::views::Query;
 use zooscope_model::{Revision, TreeRules};
 use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::recipe::Declaration;
 use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::view::NodeQuery;
-use zooscope_protocol::{AclEntry, Node, PathPattern, Plan, Refusal, RevisionId, Role, ZnodePath};
-
-/// Replaces texts that name clients by masked data.
-const OMITTED: &str = "details omitted, because they contain data that you may not see";
+use zooscope_protocol::{AclEntry, Node, PathPattern, Refusal, RevisionId, Role, ZnodePath};
 
 /// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share revisions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -215,41 +212,6 @@ impl VisibleRevision {
         Some(&*self.visibility).filter(|visibility| !visibility.is_unrestricted())
     }
 
-    /// Removes hidden paths and masked client names from a plan. Its steps and digest stay the same.
-    pub fn redact_plan(&self, plan: &mut Plan) {
-        plan.redact(&*self.visibility);
-    }
-
-    /// Removes the text of a refusal that names a hidden znode or a client by masked data.
-    pub fn redact_refusal(&self, refusal: &mut Refusal) {
-        if refusal.reason().is_some() {
-            refusal.redact(&*self.visibility);
-        }
-        refusal.edit_text(|text| self.redact_text(None, text));
-    }
-
-    /// Removes a text that quotes a hidden path, or names a client by masked data. `about` adds znodes that the text does not quote.
-    pub fn redact_text(&self, about: impl IntoIterator<Item = ZnodePath>, text: &mut String) {
-        let Some(visibility) = self.restriction() else {
-            return;
-        };
-
-        let quoted: Vec<_> = text
-            .split('`')
-            .filter_map(|part| ZnodePath::parse(part).ok())
-            .collect();
-        let is_hidden = quoted.iter().any(|path| !visibility.can_see(path));
-
-        let names = about.into_iter().chain(quoted).flat_map(|path| {
-            let lock = views::lock_around(&self.revision, &path).unwrap_or(path);
-            views::hidden_names(&self.revision, &lock)
-        });
-
-        if is_hidden || mentions(text, &names.collect()) {
-            *text = OMITTED.to_owned();
-        }
-    }
-
     /// Redacts a znode that was read from ZooKeeper.
     pub fn redact_node(&self, node: &mut Node, role: Role) {
         node.redact(&*self.visibility);
@@ -272,10 +234,6 @@ pub fn redact_acl(acl: &mut [AclEntry], role: Role) {
     if role < Role::Admin {
         acl.iter_mut().for_each(AclEntry::remove_password_hash);
     }
-}
-
-fn mentions(text: &str, names: &BTreeSet<String>) -> bool {
-    names.iter().any(|name| text.contains(name.as_str()))
 }
 
 #[cfg(test)]

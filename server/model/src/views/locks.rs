@@ -1,7 +1,5 @@
 //! The views of locks.
 
-use std::collections::BTreeSet;
-
 use zooscope_protocol::fact::{Excerpt, Statement};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::DetectionReason;
@@ -188,46 +186,6 @@ fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<ListP
     let mut positions: Vec<ListPosition> = locks.map(position).collect();
     positions.sort_unstable();
     positions
-}
-
-/// The names that texts about a lock must not reveal: those of hidden znodes in its directory, and the identities of its masked members.
-pub fn hidden_names(revision: &Revision, path: &ZnodePath) -> BTreeSet<String> {
-    const MAX_MENTIONED: usize = 1_000;
-
-    let (Some(lock), Some(directory)) =
-        (revision.full().lock(path), revision.full().directory(path))
-    else {
-        return BTreeSet::new();
-    };
-
-    let holders = lock.rule.holders(&directory, MAX_MENTIONED);
-    let members = holders
-        .into_iter()
-        .chain(lock.rule.waiters(&directory, MAX_MENTIONED));
-
-    let hidden_identities = members.filter_map(|member| {
-        let visible = revision.visible_member(member.clone());
-        member
-            .identity
-            .filter(|_| visible.is_none_or(|visible| visible.identity.is_none()))
-    });
-
-    let mut names: BTreeSet<String> = hidden_identities.collect();
-    if revision.hidden_children(path) > 0 {
-        let visible = revision.tree.get(path);
-        let is_hidden =
-            |name: &&str| visible.is_none_or(|directory| directory.child(name).is_none());
-        names.extend(
-            directory
-                .znode
-                .children()
-                .map(|(name, _)| name)
-                .filter(is_hidden)
-                .map(str::to_owned),
-        );
-    }
-
-    names
 }
 
 fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &str) -> bool {

@@ -142,20 +142,6 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// Temporary, until all reasons are typed.
-    pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
-        Self::without_fact(code, detail.into())
-    }
-
-    /// Temporary, until all reasons are typed. Leaves a refusal with a fact unchanged.
-    pub fn edit_text(&mut self, edit: impl FnOnce(&mut String)) {
-        if self.reason().is_none() {
-            let mut text = self.to_string();
-            edit(&mut text);
-            *self = Self::without_fact(self.code, text);
-        }
-    }
-
     fn without_fact(code: RefusalCode, detail: String) -> Self {
         let statement = Box::new(Statement::without_fact(code, detail));
         Self { code, statement }
