@@ -381,6 +381,7 @@ mod tests {
     use zooscope_protocol::action::{EffectCode, GuardCode, PromptCode, WarningCode};
     use zooscope_protocol::api::{AuditKind, AuditOutcome};
     use zooscope_protocol::audit::AuditDetailCode;
+    use zooscope_protocol::remedy::AdviceCode;
     use zooscope_protocol::{FindingCode, Permission, RefusalCode};
 
     use super::*;
@@ -408,6 +409,18 @@ mod tests {
         assert_eq!(listed_names(schema), expected, "{name}");
     }
 
+    /// `INSTA_UPDATE=always cargo test --lib openapi` renews the snapshot.
+    #[test]
+    fn document_matches_snapshot() {
+        let mut document = whole_document();
+        document["info"]["version"] = "VERSION".into();
+
+        let json = serde_json::to_string_pretty(&document).unwrap();
+        insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+            insta::assert_snapshot!("openapi", json);
+        });
+    }
+
     #[test]
     fn document_lists_all_codes() {
         let document = whole_document();
@@ -417,6 +430,7 @@ mod tests {
         assert_listed::<WarningCode>(&document);
         assert_listed::<EffectCode>(&document);
         assert_listed::<PromptCode>(&document);
+        assert_listed::<AdviceCode>(&document);
         assert_listed::<RefusalCode>(&document);
         assert_listed::<Permission>(&document);
         assert_listed::<AuditKind>(&document);
