@@ -366,7 +366,7 @@ fn non_holders_are_refused_with_reason() {
                 "kazoo-2.11-double-barrier-ready",
                 "/r/kazoo-2.11/double-barrier/ready",
             ),
-            "shows the participants",
+            "tells the participants",
         ),
         (
             refused(
