@@ -237,6 +237,9 @@ pub fn redact_acl(acl: &mut [AclEntry], role: Role) {
 }
 
 #[cfg(test)]
+mod sentence_tests;
+
+#[cfg(test)]
 mod tests {
     use proptest::prelude::*;
     use zooscope_model::{Record, Tree};

@@ -1,0 +1,314 @@
+//! Masks change only the masked values in what the console says.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use proptest::sample::{select, subsequence};
+use serde_json::{Value, json};
+use zooscope_model::{Record, Revision, Tree, plan};
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::{
+    Action, ClusterInfo, ClusterStatus, PathPattern, SessionId, Stat, Target, Timestamp, View,
+    ZnodePath, Zxid,
+};
+
+use super::{Visibility, VisibleRevisions};
+
+const LOCKS: [&str; 2] = ["/app/pay", "/app/ship"];
+const SESSIONS: i64 = 3;
+const LETTER: &str = "/app/jobs-dead-letter/letter-0a0b0c0d-0000000000000000005";
+const MASKS: [&str; 6] = [
+    "/**",
+    "/app/pay/**",
+    "/app/ship/*",
+    "/app/*/*0",
+    "/app/*/*1",
+    "/app/jobs/**",
+];
+/// Text that also occurs in sentences, or that looks like their quotes and paths.
+const WORDS: [&str; 9] = [
+    "client",
+    "the",
+    "lock",
+    "e",
+    "Two clients",
+    "`",
+    "`/app/pay`",
+    "/app/ship",
+    "session",
+];
+
+/// A request for a kazoo lock.
+#[derive(Debug, Clone)]
+struct Contender {
+    lock: &'static str,
+    session: i64,
+    identifier: String,
+}
+
+/// Locks, a queue and a dead letter.
+#[derive(Debug, Clone)]
+struct Scene {
+    contenders: Vec<Contender>,
+    item: String,
+    reason: String,
+}
+
+fn text() -> impl Strategy<Value = String> {
+    prop_oneof![
+        select(&WORDS[..]).prop_map(str::to_owned),
+        "[a-z][a-z`/ ]{0,10}[a-z]"
+    ]
+}
+
+prop_compose! {
+    fn contender()(lock in select(&LOCKS[..]), session in 1..=SESSIONS, identifier in text()) -> Contender {
+        Contender { lock, session, identifier }
+    }
+}
+
+prop_compose! {
+    fn scene()(contenders in prop::collection::vec(contender(), 2..7), item in text(), reason in text()) -> Scene {
+        Scene { contenders, item, reason }
+    }
+}
+
+prop_compose! {
+    fn masks()(patterns in subsequence(&MASKS[..], 1..4)) -> Visibility {
+        let masked = patterns.into_iter().map(|pattern| PathPattern::parse(pattern).unwrap());
+        Visibility { hidden: Vec::new(), masked: masked.collect() }
+    }
+}
+
+fn at(path: &str) -> ZnodePath {
+    ZnodePath::parse(path).unwrap()
+}
+
+impl Scene {
+    /// `rewrite` gets each text that sentences may quote, with its znode.
+    fn revision(&self, rewrite: impl Fn(&ZnodePath, &str) -> String) -> Arc<Revision> {
+        let mut tree = Tree::default();
+        for (number, contender) in self.contenders.iter().enumerate() {
+            let path = at(&format!(
+                "{}/{number:032x}__lock__{number:010}",
+                contender.lock
+            ));
+            put(
+                &mut tree,
+                &path,
+                contender.session,
+                &rewrite(&path, &contender.identifier),
+            );
+        }
+
+        for number in 0..2 {
+            put(
+                &mut tree,
+                &at(&format!("/app/jobs/entry-100-{number:010}")),
+                0,
+                &self.item,
+            );
+        }
+
+        let path = at(&format!("{LETTER}/origin"));
+        let time = Timestamp(0);
+        let origin = json!({
+            "queue": "/app/jobs", "origin": "/app/jobs/entry-100-0000000009", "prefix": "/app/jobs/entry-100-", "czxid": "5",
+            "created": time, "at": time, "by": "ann", "reason": rewrite(&path, &self.reason), "audit_id": "1",
+        });
+        put(&mut tree, &path, 0, &origin.to_string());
+
+        let info = ClusterInfo {
+            status: ClusterStatus::Live,
+            ..ClusterInfo::default()
+        };
+        let first = Revision::first(info.clone(), time).next(tree.clone(), info.clone(), time);
+        // Long enough for findings about holders and waiters.
+        Arc::new(first.next(tree, info, Timestamp(3_600_000)))
+    }
+}
+
+fn put(tree: &mut Tree, path: &ZnodePath, session: i64, data: &str) {
+    if let Some(parent) = path.parent().filter(|parent| tree.get(parent).is_none()) {
+        put(tree, &parent, 0, "");
+    }
+
+    let stat = Stat {
+        czxid: Zxid(i64::try_from(tree.len()).unwrap()),
+        ephemeral_owner: session,
+        data_length: i32::try_from(data.len()).unwrap(),
+        ..Stat::default()
+    };
+    let data = Arc::from(data.as_bytes());
+    tree.put(
+        path,
+        Record {
+            stat,
+            data,
+            readable: true,
+        },
+    );
+}
+
+/// Actions of several kinds on each znode. Most are refused.
+fn actions(revision: &Revision) -> Vec<Action> {
+    let evict = |session| {
+        Action::Evict(SessionTarget {
+            session: SessionId(session),
+        })
+    };
+    let mut actions: Vec<Action> = (1..=SESSIONS).map(evict).collect();
+
+    for (path, znode) in revision.tree.walk() {
+        let stat = znode.stat();
+        let target = Target {
+            path,
+            czxid: stat.czxid,
+            version: stat.version,
+            session: stat.owner(),
+        };
+
+        actions.push(Action::Requeue(target.clone().into()));
+        let kinds = [
+            Action::Release,
+            Action::Revoke,
+            Action::Cure,
+            Action::Replay,
+            Action::Delete,
+        ];
+        actions.extend(kinds.map(|kind| kind(target.clone())));
+    }
+
+    actions
+}
+
+/// The plans, refusals, remedies and findings that a reader gets.
+fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
+    let answer = |action: &Action| match plan(revision, "test", action) {
+        Ok(mut plan) => {
+            plan.redact(reader);
+            // The server's secret makes it useless for guessing.
+            plan.digest.clear();
+            json!(plan)
+        }
+        Err(mut refusal) => {
+            refusal.redact(reader);
+            json!(refusal)
+        }
+    };
+    let mut answers: Vec<Value> = actions(revision).iter().map(answer).collect();
+
+    let visible = VisibleRevisions::default().get(revision.clone(), reader);
+    let findings = View::Findings {
+        code: None,
+        limit: u32::MAX,
+    };
+    let locks = LOCKS.map(|lock| View::Lock { path: at(lock) });
+    answers.extend(
+        locks
+            .iter()
+            .chain([&findings])
+            .map(|view| json!(visible.get(view))),
+    );
+
+    Value::Array(answers)
+}
+
+/// The code and the sentence of each statement and refusal.
+fn sentences(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(values) => values.iter().flat_map(sentences).collect(),
+        Value::Object(fields) => {
+            let text = fields.get("sentence").or_else(|| fields.get("detail"));
+            let own = text.map(|text| format!("{}: {text}", value["code"]));
+            own.into_iter()
+                .chain(fields.values().flat_map(sentences))
+                .collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+#[test]
+fn eviction_does_not_reveal_hidden_znodes() {
+    let contender = |lock, session| Contender {
+        lock,
+        session,
+        identifier: "worker".to_owned(),
+    };
+    let scene = Scene {
+        contenders: vec![
+            contender(LOCKS[0], 1),
+            contender(LOCKS[0], 2),
+            contender(LOCKS[1], 1),
+        ],
+        item: "order".to_owned(),
+        reason: "poison".to_owned(),
+    };
+
+    // A holder with a child is not released.
+    let revision = scene.revision(|_, text| text.to_owned());
+    let mut tree = revision.tree.clone();
+    put(
+        &mut tree,
+        &at(&format!("{}/{:032x}__lock__0000000002/child", LOCKS[1], 2)),
+        0,
+        "",
+    );
+    let revision = revision.next(tree, revision.info.clone(), revision.at);
+
+    let evict = Action::Evict(SessionTarget {
+        session: SessionId(1),
+    });
+    let mut plan = plan(&revision, "test", &evict).unwrap();
+    let secrets = [
+        "left_alone".to_owned(),
+        LOCKS[1].to_owned(),
+        SessionId(2).to_string(),
+    ];
+    let text = json!(plan).to_string();
+    assert!(secrets.iter().all(|secret| text.contains(secret)), "{text}");
+
+    let hidden = ["/app/ship", "/app/pay/*1"].map(|pattern| PathPattern::parse(pattern).unwrap());
+    plan.redact(&Visibility {
+        hidden: hidden.into(),
+        masked: Vec::new(),
+    });
+    let text = json!(plan).to_string();
+    assert!(
+        !secrets.iter().any(|secret| text.contains(secret)),
+        "{text}"
+    );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+
+    /// The administrator looks at a tree in which the masked values are the placeholder itself.
+    #[test]
+    fn masks_change_only_the_masked_values(scene in scene(), reader in masks()) {
+        let original = scene.revision(|_, text| text.to_owned());
+        let replaced = scene.revision(|path, text| if reader.can_see_data(path) { text } else { "(masked)" }.to_owned());
+
+        let restricted = sentences(&answers(&original, &reader));
+        let unrestricted = sentences(&answers(&replaced, &Visibility::default()));
+        prop_assert_eq!(restricted.len(), unrestricted.len());
+        for (restricted, unrestricted) in restricted.iter().zip(&unrestricted) {
+            prop_assert_eq!(restricted, unrestricted);
+        }
+
+        for code in ["old_holder_not_told", "handled_again", "force_release", "not_allowed"] {
+            prop_assert!(restricted.iter().any(|sentence| sentence.contains(code)), "no {}", code);
+        }
+    }
+
+    /// Searching the JSON would not do, because a masked value can be an ordinary word.
+    #[test]
+    fn answers_do_not_depend_on_masked_values(scene in scene(), reader in masks()) {
+        let original = scene.revision(|_, text| text.to_owned());
+        let other = scene.revision(|path, text| if reader.can_see_data(path) { text.to_owned() } else { "Z".repeat(text.len()) });
+
+        prop_assert!(answers(&original, &reader) == answers(&other, &reader));
+    }
+}
