@@ -63,7 +63,7 @@ async fn wait_until_stale(console: &Console) {
 }
 
 #[tokio::test]
-async fn every_cluster_route_tells_status_and_age() {
+async fn cluster_routes_report_status_and_age() {
     let (
         Fixture {
             console,

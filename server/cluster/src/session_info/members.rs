@@ -321,7 +321,7 @@ mod tests {
     ];
 
     #[test]
-    fn every_form_of_member_gets_an_address() {
+    fn all_member_formats_yield_an_address() {
         let lines = [
             "a:2888:3888:participant;0.0.0.0:2181",
             "quorum:2888:3888:participant;clients:2182",
