@@ -322,7 +322,10 @@ impl Tree {
 
     /// Removes a znode and everything below it, and returns whether it existed. The root cannot be removed.
     pub fn remove(&mut self, path: &ZnodePath) -> bool {
-        let (Some(parent), Some(znode)) = (path.parent(), self.get(path)) else {
+        let Some(parent) = path.parent() else {
+            return false;
+        };
+        let Some(znode) = self.get(path) else {
             return false;
         };
 
