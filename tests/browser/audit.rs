@@ -100,33 +100,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser.wait_for_texts("main", &texts).await;
     check_appearance(&browser, "audit").await;
 
-    browser.fill("filter", "ops-4711").await;
-    browser.wait_for_attributes(ROW, "data-id", &[&first]).await;
-    browser.press_key(Key::Escape).await;
-    browser
-        .click_selector(".audit-filters .segment:nth-child(3)")
-        .await;
-    browser
-        .wait_for_attributes(ROW, "data-outcome", &["refused"])
-        .await;
-
-    let address = browser.script("return location.search").await;
-    assert_eq!(address, json!("?outcome=refused"));
-    open_screen(
-        &browser,
-        console,
-        &format!("audit?kind=release&path={}", encode_query("/billing/locks")),
-    )
-    .await;
-    browser
-        .wait_for_attributes(ROW, "data-id", &[&second, &first])
-        .await;
-    browser.click("audit-chip-path").await;
-    browser
-        .wait_for_attributes(ROW, "data-id", &[&second, &first])
-        .await;
-    open_screen(&browser, console, "audit?to=2020-01-01").await;
-    browser.wait_for_text("main", "No results").await;
+    filter_entries(&browser, console, &first, &second).await;
 
     open_screen(&browser, console, "audit?kind=release").await;
     browser
@@ -156,6 +130,41 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(ENTRY).await;
 
+    assert_export_is_filtered(&browser, console).await;
+    browser.close().await;
+}
+
+async fn filter_entries(browser: &Browser, console: &Console, first: &str, second: &str) {
+    browser.fill("filter", "ops-4711").await;
+    browser.wait_for_attributes(ROW, "data-id", &[first]).await;
+    browser.press_key(Key::Escape).await;
+    browser
+        .click_selector(".audit-filters .segment:nth-child(3)")
+        .await;
+    browser
+        .wait_for_attributes(ROW, "data-outcome", &["refused"])
+        .await;
+
+    let address = browser.script("return location.search").await;
+    assert_eq!(address, json!("?outcome=refused"));
+    open_screen(
+        browser,
+        console,
+        &format!("audit?kind=release&path={}", encode_query("/billing/locks")),
+    )
+    .await;
+    browser
+        .wait_for_attributes(ROW, "data-id", &[second, first])
+        .await;
+    browser.click("audit-chip-path").await;
+    browser
+        .wait_for_attributes(ROW, "data-id", &[second, first])
+        .await;
+    open_screen(browser, console, "audit?to=2020-01-01").await;
+    browser.wait_for_text("main", "No results").await;
+}
+
+async fn assert_export_is_filtered(browser: &Browser, console: &Console) {
     let href = browser
         .attribute("[data-testid=export-json]", "href")
         .await
@@ -172,5 +181,4 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         "{exported:#?}"
     );
     assert_eq!(exported[0].cluster, CLUSTER);
-    browser.close().await;
 }

@@ -96,7 +96,13 @@ async fn lost_connection_is_shown_and_recovers() {
     browser.wait_until_enabled(EXECUTE, true).await;
     close_plan(&browser).await;
 
-    // The console is down.
+    restart_console(&browser, &mut console, &button).await;
+
+    go_offline_and_back(&browser, &button).await;
+    browser.close().await;
+}
+
+async fn restart_console(browser: &Browser, console: &mut Console, button: &str) {
     console.kill();
     browser
         .wait_for_attribute(CONNECTION_STATE, "data-state", "lost")
@@ -104,7 +110,7 @@ async fn lost_connection_is_shown_and_recovers() {
     browser
         .wait_for_text(CONNECTION_STATE, "disconnected · stale")
         .await;
-    browser.wait_until_enabled(&button, false).await;
+    browser.wait_until_enabled(button, false).await;
     assert!(
         browser
             .text(&row_selector("lock", LOCK))
@@ -114,21 +120,21 @@ async fn lost_connection_is_shown_and_recovers() {
     );
 
     console.restart().await;
-    wait_until_live(&browser).await;
-    browser.wait_until_enabled(&button, true).await;
+    wait_until_live(browser).await;
+    browser.wait_until_enabled(button, true).await;
 
     // The browser logs each failed connection.
     browser.clear_console_errors().await;
+}
 
-    // The network is down.
+async fn go_offline_and_back(browser: &Browser, button: &str) {
     browser.set_offline(true).await;
     browser
         .wait_for_attribute(CONNECTION_STATE, "data-state", "offline")
         .await;
-    browser.wait_until_enabled(&button, false).await;
+    browser.wait_until_enabled(button, false).await;
     browser.set_offline(false).await;
-    wait_until_live(&browser).await;
+    wait_until_live(browser).await;
     browser.clear_console_errors().await;
-    browser.wait_until_enabled(&button, true).await;
-    browser.close().await;
+    browser.wait_until_enabled(button, true).await;
 }

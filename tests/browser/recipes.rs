@@ -4,6 +4,7 @@ use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper::{self, EPHEMERAL, options};
 use harness::{Console, TIMEOUT};
+use zookeeper_client::Client;
 use zooscope_protocol::api::RecipesBody;
 
 use crate::appearance::check_appearance;
@@ -17,25 +18,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     let zookeeper = zookeeper::start(options()).await;
     let browser = Browser::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
-    for path in [
-        "/app/orders/a",
-        "/app/orders/b",
-        "/app/locks",
-        "/kafka/brokers/ids",
-    ] {
-        zookeeper::put(&client, path, b"").await;
-    }
-
-    for (path, data) in [
-        ("/app/orders/a/who-0000000001", "ann"),
-        ("/kafka/brokers/ids/7", "{}"),
-        ("/app/locks/ticket:0000000001", "ann"),
-    ] {
-        client
-            .create(path, data.as_bytes(), &EPHEMERAL)
-            .await
-            .unwrap();
-    }
+    create_lock_znodes(&client).await;
 
     let config = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
     let console = Console::start_with_config(&zookeeper.connect(), config).await;
@@ -45,19 +28,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     browser.type_keys("gr").await;
     browser.wait_for_exact_text("h1", "Recipes").await;
 
-    let catalogue = browser
-        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
-            !text.is_empty()
-        })
-        .await;
-
-    let body: RecipesBody = console.get_json("/recipes").await;
-    for known in &body.known {
-        assert!(
-            catalogue.contains(&known.recipe.to_string()),
-            "{known:?} is missing"
-        );
-    }
+    assert_catalogue_is_complete(&browser, &console).await;
 
     // Recipes from the configuration cannot be changed here.
     let configured = recipe_row("ours");
@@ -117,15 +88,64 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         .await;
     check_appearance(&browser, "recipes-trial").await;
 
+    remove_recipe(&browser, &console).await;
+
+    browser.reload().await;
+    wait_until_live(&browser).await;
+    browser.find(&configured).await;
+    assert_eq!(browser.count("[data-testid=declared-row]").await, 1);
+    declare_likely_lock(&browser, &console).await;
+    browser.close().await;
+}
+
+async fn create_lock_znodes(client: &Client) {
+    for path in [
+        "/app/orders/a",
+        "/app/orders/b",
+        "/app/locks",
+        "/kafka/brokers/ids",
+    ] {
+        zookeeper::put(client, path, b"").await;
+    }
+
+    for (path, data) in [
+        ("/app/orders/a/who-0000000001", "ann"),
+        ("/kafka/brokers/ids/7", "{}"),
+        ("/app/locks/ticket:0000000001", "ann"),
+    ] {
+        client
+            .create(path, data.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
+    }
+}
+
+async fn assert_catalogue_is_complete(browser: &Browser, console: &Console) {
+    let catalogue = browser
+        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
+            !text.is_empty()
+        })
+        .await;
+
+    let body: RecipesBody = console.get_json("/recipes").await;
+    for known in &body.known {
+        assert!(
+            catalogue.contains(&known.recipe.to_string()),
+            "{known:?} is missing"
+        );
+    }
+}
+
+async fn remove_recipe(browser: &Browser, console: &Console) {
     browser.script("document.activeElement.blur()").await;
     tab_to(
-        &browser,
+        browser,
         &format!("{} [data-testid=recipe-remove]", recipe_row("sales")),
     )
     .await;
     browser.press_key(Key::Enter).await;
     browser.wait_until_gone(&recipe_row("sales")).await;
-    assert_eq!(saved_recipes(&console).await, []);
+    assert_eq!(saved_recipes(console).await, []);
 
     // Deleting can be undone.
     browser.click("toast-lead").await;
@@ -137,14 +157,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         ))
         .await;
     browser.wait_until_gone(&recipe_row("sales")).await;
-    assert_eq!(saved_recipes(&console).await, []);
-
-    browser.reload().await;
-    wait_until_live(&browser).await;
-    browser.find(&configured).await;
-    assert_eq!(browser.count("[data-testid=declared-row]").await, 1);
-    declare_likely_lock(&browser, &console).await;
-    browser.close().await;
+    assert_eq!(saved_recipes(console).await, []);
 }
 
 /// Declares a lock of uncertain type from its own page.

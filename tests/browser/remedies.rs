@@ -72,20 +72,7 @@ async fn revocable_holder_releases_on_request() {
         "safest option first"
     );
 
-    let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
-    assert!(stop.contains(&sessions[0]), "the client's session: {stop}");
-    assert_eq!(
-        browser
-            .count(&format!("{STOP} [aria-label='Copy address']"))
-            .await,
-        1,
-        "{stop}"
-    );
-    assert_eq!(
-        browser.count(&format!("{STOP} .button")).await,
-        0,
-        "the console cannot stop clients"
-    );
+    assert_stop_names_client(&browser, &sessions[0]).await;
 
     let revoke_button = format!("{REVOKE} [data-testid=revoke-button]");
     tab_to(&browser, &revoke_button).await;
@@ -134,6 +121,23 @@ async fn revocable_holder_releases_on_request() {
     browser.wait_until_gone("[data-testid=remedies]").await;
     zookeeper::wait_for_children(&observer, lock, 0).await;
     browser.close().await;
+}
+
+async fn assert_stop_names_client(browser: &Browser, session: &str) {
+    let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
+    assert!(stop.contains(session), "the client's session: {stop}");
+    assert_eq!(
+        browser
+            .count(&format!("{STOP} [aria-label='Copy address']"))
+            .await,
+        1,
+        "{stop}"
+    );
+    assert_eq!(
+        browser.count(&format!("{STOP} .button")).await,
+        0,
+        "the console cannot stop clients"
+    );
 }
 
 #[tokio::test]

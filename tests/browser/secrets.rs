@@ -288,22 +288,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         browser.find("[data-testid=sign-in-provider]").await;
     }
 
-    browser
-        .open(&format!("{base}/oidc/callback?code=x&state=y"))
-        .await;
-    browser
-        .wait_for_text("[data-testid=sign-in-why]", "Sign in again")
-        .await;
-    browser
-        .open(&format!("{base}/login?why=%3Cb%3Ecall+0800%3C/b%3E"))
-        .await;
-    browser.find("[data-testid=sign-in-provider]").await;
-
-    assert_eq!(
-        browser.count("[data-testid=sign-in-why]").await,
-        0,
-        "unknown reasons are not shown"
-    );
+    open_forged_sign_in_urls(&browser, &base).await;
 
     browser.network_events().await;
     browser.clear_console_errors().await;
@@ -311,9 +296,15 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     assert_eq!(browser.location().await, "/c/test/locks");
 
     secrets.push(session_id(&browser).await);
+    assert_browser_kept_no_secret(&browser, &secrets).await;
+    browser.clear_console_errors().await;
+    browser.close().await;
+}
+
+async fn assert_browser_kept_no_secret(browser: &Browser, secrets: &[(&str, String)]) {
     let stored = browser.stored_data().await;
     let lines = browser.console_lines().await;
-    for (name, secret) in &secrets {
+    for (name, secret) in secrets {
         assert!(
             secret.len() < 8 || !stored.contains(secret.as_str()),
             "{name} is stored: {stored}"
@@ -337,8 +328,25 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         referers.is_empty(),
         "no request has a Referer: {referers:?}"
     );
-    browser.clear_console_errors().await;
-    browser.close().await;
+}
+
+async fn open_forged_sign_in_urls(browser: &Browser, base: &str) {
+    browser
+        .open(&format!("{base}/oidc/callback?code=x&state=y"))
+        .await;
+    browser
+        .wait_for_text("[data-testid=sign-in-why]", "Sign in again")
+        .await;
+    browser
+        .open(&format!("{base}/login?why=%3Cb%3Ecall+0800%3C/b%3E"))
+        .await;
+    browser.find("[data-testid=sign-in-provider]").await;
+
+    assert_eq!(
+        browser.count("[data-testid=sign-in-why]").await,
+        0,
+        "unknown reasons are not shown"
+    );
 }
 
 /// The browser reports redirects with a delay.

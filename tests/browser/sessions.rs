@@ -2,7 +2,7 @@
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::{TIMEOUT, eventually};
+use harness::{Console, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 
@@ -80,13 +80,24 @@ async fn session_is_found_opened_and_updated() {
     browser.press_key(Key::Enter).await;
 
     let page = format!("[data-testid=session-page][data-session='{session}']");
-    let detail: ClientSessionDetail = fixture
-        .console
+    assert_session_details(&browser, &fixture.console, &session, &page).await;
+
+    kazoo.release("other holder").await.unwrap();
+    browser
+        .wait_for_count(&format!("{page} [data-testid=session-holds]"), 2)
+        .await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone(&page).await;
+    browser.close().await;
+}
+
+async fn assert_session_details(browser: &Browser, console: &Console, session: &str, page: &str) {
+    let detail: ClientSessionDetail = console
         .get_json(&format!("/clusters/test/sessions/at?session={session}"))
         .await;
 
     let text = browser
-        .wait_until_text(&page, "all its znodes", |text| {
+        .wait_until_text(page, "all its znodes", |text| {
             // A shortened path consists of several elements.
             let text: String = text.split_whitespace().collect();
             detail
@@ -107,12 +118,4 @@ async fn session_is_found_opened_and_updated() {
             .await;
         assert_eq!(locks, [lock], "{list}");
     }
-
-    kazoo.release("other holder").await.unwrap();
-    browser
-        .wait_for_count(&format!("{page} [data-testid=session-holds]"), 2)
-        .await;
-    browser.press_key(Key::Escape).await;
-    browser.wait_until_gone(&page).await;
-    browser.close().await;
 }

@@ -91,25 +91,7 @@ async fn console_matches_clients_after_churn() {
         limit: 100,
     };
     let id = stream.subscribe(view).await;
-    let start = Instant::now();
-    let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60);
-    let mut puts = 0;
-
-    while start.elapsed() < limit {
-        for queue in ["queue", "locking"] {
-            kazoo.put(queue, &format!("item {puts}")).await;
-        }
-
-        if puts % 3 == 2 {
-            kazoo.take("queue").await;
-            kazoo.take("locking").await;
-            kazoo.finish("locking").await;
-        }
-
-        puts += 1;
-        let pause = tokio::time::Instant::now() + Duration::from_millis(50);
-        while tokio::time::timeout_at(pause, stream.next()).await.is_ok() {}
-    }
+    churn_queues(&kazoo, &mut stream).await;
 
     kazoo.command(json!({"do": "settle"})).await;
     curator.command(json!({"do": "settle"})).await;
@@ -157,4 +139,27 @@ async fn console_matches_clients_after_churn() {
         Duration::from_secs(5),
     )
     .await;
+}
+
+/// Puts and takes items for `ZOOSCOPE_CHURN_SECONDS`, and reads the stream meanwhile.
+async fn churn_queues(kazoo: &Peer, stream: &mut StreamClient) {
+    let start = Instant::now();
+    let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60);
+    let mut puts = 0;
+
+    while start.elapsed() < limit {
+        for queue in ["queue", "locking"] {
+            kazoo.put(queue, &format!("item {puts}")).await;
+        }
+
+        if puts % 3 == 2 {
+            kazoo.take("queue").await;
+            kazoo.take("locking").await;
+            kazoo.finish("locking").await;
+        }
+
+        puts += 1;
+        let pause = tokio::time::Instant::now() + Duration::from_millis(50);
+        while tokio::time::timeout_at(pause, stream.next()).await.is_ok() {}
+    }
 }

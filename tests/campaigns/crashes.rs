@@ -211,21 +211,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         expected.extend(created.is_ok().then_some(data));
     }
 
-    match victim {
-        Victim::Console => fixture.console.crash().await,
-        Victim::ZooKeeper => {
-            fixture.zookeeper.kill9();
-            fixture.console.disarm_failpoint();
-
-            // Java may start slowly on a busy machine.
-            for _ in 0..5 {
-                match fixture.zookeeper.restart().await {
-                    Ok(()) => break,
-                    Err(error) => eprintln!("{what}: starting ZooKeeper again after {error}"),
-                }
-            }
-        }
-    }
+    kill_and_restart(fixture, victim, &what).await;
 
     fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
     if let Some(digest) = bulk.filter(|_| victim == Victim::ZooKeeper) {
@@ -243,20 +229,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
 
     if is_deleted {
-        let is_deletion = |entry: &&AuditEntry| {
-            entry.path.as_deref() == Some(&queue) && entry.outcome == Some(AuditOutcome::Done)
-        };
-        let audit_id = entries
-            .iter()
-            .find(is_deletion)
-            .expect("the deletion is in the log")
-            .audit_id
-            .clone();
-
-        fixture
-            .console
-            .execute_action(&Action::Restore(Restore { audit_id }))
-            .await;
+        restore_deletion(&fixture.console, &entries, &queue).await;
     }
 
     let all = count_items(&client, &[&queue, &dead_letters]).await;
@@ -291,6 +264,40 @@ async fn crash(fixture: &mut Fixture, round: u32) {
         Operation::Bulk => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
         _ => assert_eq!(done, moved, "{what}"),
     }
+}
+
+async fn kill_and_restart(fixture: &mut Fixture, victim: Victim, what: &str) {
+    match victim {
+        Victim::Console => fixture.console.crash().await,
+        Victim::ZooKeeper => {
+            fixture.zookeeper.kill9();
+            fixture.console.disarm_failpoint();
+
+            // Java may start slowly on a busy machine.
+            for _ in 0..5 {
+                match fixture.zookeeper.restart().await {
+                    Ok(()) => break,
+                    Err(error) => eprintln!("{what}: starting ZooKeeper again after {error}"),
+                }
+            }
+        }
+    }
+}
+
+async fn restore_deletion(console: &Console, entries: &[AuditEntry], queue: &str) {
+    let is_deletion = |entry: &&AuditEntry| {
+        entry.path.as_deref() == Some(queue) && entry.outcome == Some(AuditOutcome::Done)
+    };
+    let audit_id = entries
+        .iter()
+        .find(is_deletion)
+        .expect("the deletion is in the log")
+        .audit_id
+        .clone();
+
+    console
+        .execute_action(&Action::Restore(Restore { audit_id }))
+        .await;
 }
 
 #[tokio::test]

@@ -199,34 +199,7 @@ async fn release_deletes_only_planned_znodes() {
 
     // No lock is stuck afterwards.
     for (_, _, path) in real {
-        let directory = if path.ends_with("curator-semaphore") {
-            format!("{path}/leases")
-        } else {
-            path.to_owned()
-        };
-
-        let changes = async || {
-            observer
-                .get_children(&directory)
-                .await
-                .map(|(_, stat)| stat.cversion)
-                .ok()
-        };
-
-        let before = changes().await;
-        eventually(
-            &format!("{path} is handed over"),
-            Duration::from_secs(30),
-            async || {
-                let now = changes().await;
-                if now > before.map(|before| before + 4) {
-                    Ok(())
-                } else {
-                    Err((before, now))
-                }
-            },
-        )
-        .await;
+        wait_for_handovers(&observer, path).await;
     }
 
     stop.store(true, Ordering::Relaxed);
@@ -264,4 +237,35 @@ async fn release_deletes_only_planned_znodes() {
         logged, done,
         "the transaction log matches the reported releases"
     );
+}
+
+async fn wait_for_handovers(observer: &Client, path: &str) {
+    let directory = if path.ends_with("curator-semaphore") {
+        format!("{path}/leases")
+    } else {
+        path.to_owned()
+    };
+
+    let changes = async || {
+        observer
+            .get_children(&directory)
+            .await
+            .map(|(_, stat)| stat.cversion)
+            .ok()
+    };
+
+    let before = changes().await;
+    eventually(
+        &format!("{path} is handed over"),
+        Duration::from_secs(30),
+        async || {
+            let now = changes().await;
+            if now > before.map(|before| before + 4) {
+                Ok(())
+            } else {
+                Err((before, now))
+            }
+        },
+    )
+    .await;
 }

@@ -417,6 +417,12 @@ impl LockFixture {
             plan.warnings
         );
 
+        self.assert_still_holding(paths, old_holders).await;
+
+        plan
+    }
+
+    async fn assert_still_holding(&self, paths: &[&str], old_holders: &[SessionId]) {
         let report = self.peer.report().await;
         let old = old_holders
             .iter()
@@ -435,8 +441,6 @@ impl LockFixture {
                 );
             }
         }
-
-        plan
     }
 
     /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.

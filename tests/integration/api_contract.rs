@@ -1,6 +1,6 @@
 //! Names and shapes of the JSON that other programs rely on.
 
-use harness::{Fixture, TIMEOUT, eventually, zookeeper};
+use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 
 fn keys(value: &Value) -> Vec<&str> {
@@ -53,8 +53,39 @@ async fn bodies_match_api_contract() {
     })
     .await;
 
+    assert_lock_body(&lock);
+
+    let clusters = get("/clusters").await;
     assert_has(
-        &lock,
+        &clusters[0],
+        "name connect status server_version session znodes revision stale_ms error",
+    );
+
+    assert_queue_bodies(console).await;
+    assert_tree_bodies(console).await;
+    assert_history_bodies(console).await;
+    assert_has(&get("/session").await, "name role read_only");
+    assert_has(&get("/audit").await, "items next");
+
+    let holder = &lock["holders"][0];
+    let action = json!({"type": "release", "path": holder["path"], "czxid": holder["czxid"], "version": holder["version"], "session": holder["session"]});
+    let plan: Value = console.post("/clusters/test/plans", &action).await.json();
+    assert_has(&plan, "digest action steps guards warnings effects");
+
+    let digest = plan["digest"].as_str().unwrap();
+    let confirm = &plan["confirm"]["expected"];
+    let body = json!({"reason": "contract", "idempotency_key": "contract", "confirm": confirm});
+    let executed: Value = console
+        .post(&format!("/clusters/test/plans/{digest}/execute"), &body)
+        .await
+        .json();
+    assert_has(&executed, "outcome revision audit_id created");
+    assert_eq!(executed["outcome"], "done");
+}
+
+fn assert_lock_body(lock: &Value) {
+    assert_has(
+        lock,
         "path kind recipe confidence capacity holders waiters waiter_count held_ms longest_wait_ms findings",
     );
     assert_eq!(
@@ -98,12 +129,10 @@ async fn bodies_match_api_contract() {
         "RFC 3339"
     );
     assert_eq!(waiter["waits_for"], holder["path"]);
+}
 
-    let clusters = get("/clusters").await;
-    assert_has(
-        &clusters[0],
-        "name connect status server_version session znodes revision stale_ms error",
-    );
+async fn assert_queue_bodies(console: &Console) {
+    let get = async |path: &str| console.get_json::<Value>(path).await;
 
     let queue = get("/clusters/test/queues/at?path=/app/queue").await;
     assert_has(
@@ -121,6 +150,10 @@ async fn bodies_match_api_contract() {
         "path name sequence priority not_before size created age_ms taken_by preview",
     );
     assert_eq!(items["items"][0]["preview"], "aGVsbG8=", "data is base64");
+}
+
+async fn assert_tree_bodies(console: &Console) {
+    let get = async |path: &str| console.get_json::<Value>(path).await;
 
     let node = get("/clusters/test/node?path=/app/lock").await;
     assert_has(&node, "path stat data acl recipe");
@@ -150,6 +183,10 @@ async fn bodies_match_api_contract() {
         search["items"][0]["data"],
         json!({"before": "", "matched": "hello", "after": ""})
     );
+}
+
+async fn assert_history_bodies(console: &Console) {
+    let get = async |path: &str| console.get_json::<Value>(path).await;
 
     let events = get("/clusters/test/events").await;
     assert_has(&events, "events dropped newest");
@@ -183,22 +220,6 @@ async fn bodies_match_api_contract() {
         "one hour in minutes"
     );
     assert_has(&get("/clusters/test/incidents").await, "open items next");
-    assert_has(&get("/session").await, "name role read_only");
-    assert_has(&get("/audit").await, "items next");
-
-    let action = json!({"type": "release", "path": holder["path"], "czxid": holder["czxid"], "version": holder["version"], "session": holder["session"]});
-    let plan: Value = console.post("/clusters/test/plans", &action).await.json();
-    assert_has(&plan, "digest action steps guards warnings effects");
-
-    let digest = plan["digest"].as_str().unwrap();
-    let confirm = &plan["confirm"]["expected"];
-    let body = json!({"reason": "contract", "idempotency_key": "contract", "confirm": confirm});
-    let executed: Value = console
-        .post(&format!("/clusters/test/plans/{digest}/execute"), &body)
-        .await
-        .json();
-    assert_has(&executed, "outcome revision audit_id created");
-    assert_eq!(executed["outcome"], "done");
 }
 
 #[tokio::test]

@@ -169,22 +169,26 @@ async fn action_is_logged_before_and_after() {
     assert!(!secret.contains("twenty"), "{secret}");
 
     // The server is still running.
-    let (code, output) = verify_log(&fixture.console.data_dir()).await;
+    assert_chain_of_six_entries(&fixture.console).await;
+
+    let unknown = fixture.console.get("/audit/0000").await;
+    assert_eq!(
+        (unknown.status, unknown.problem().code),
+        (404, RefusalCode::NotFound)
+    );
+}
+
+async fn assert_chain_of_six_entries(console: &Console) {
+    let (code, output) = verify_log(&console.data_dir()).await;
     assert_eq!(code, Some(0), "{output}");
 
-    let newest = fixture.console.audit().await.items.remove(0);
+    let newest = console.audit().await.items.remove(0);
     assert!(
         output.contains(&format!(
             "6 entries, hash chain intact, last hash {}",
             newest.hash
         )),
         "{output}"
-    );
-
-    let unknown = fixture.console.get("/audit/0000").await;
-    assert_eq!(
-        (unknown.status, unknown.problem().code),
-        (404, RefusalCode::NotFound)
     );
 }
 
@@ -430,12 +434,25 @@ async fn export_matches_audit_page() {
     assert_eq!(lines, page);
 
     let text = export("format=csv").await;
+    assert_csv_matches(&text, &page);
+
+    let filtered: Vec<AuditEntry> =
+        serde_json::from_str(&export("format=json&each=action&q=hyperlink").await).unwrap();
+    assert_eq!(filtered.len(), 1);
+
+    let none: Vec<AuditEntry> =
+        serde_json::from_str(&export("format=json&kind=release").await).unwrap();
+    assert_eq!(none, []);
+    assert_eq!(export("format=csv&kind=release").await.lines().count(), 1);
+}
+
+fn assert_csv_matches(text: &str, page: &[AuditEntry]) {
     let mut reader = csv::Reader::from_reader(text.as_bytes());
     let names = reader.headers().unwrap().clone();
     let records: Vec<csv::StringRecord> = reader.records().map(Result::unwrap).collect();
     assert_eq!(records.len(), page.len());
 
-    for (record, entry) in records.iter().zip(&page) {
+    for (record, entry) in records.iter().zip(page) {
         let cell = |name: &str| {
             let cell = &record[names.iter().position(|known| known == name).unwrap()];
             assert!(
@@ -458,15 +475,6 @@ async fn export_matches_audit_page() {
             plan.map(|plan| plan.to_string()).unwrap_or_default()
         );
     }
-
-    let filtered: Vec<AuditEntry> =
-        serde_json::from_str(&export("format=json&each=action&q=hyperlink").await).unwrap();
-    assert_eq!(filtered.len(), 1);
-
-    let none: Vec<AuditEntry> =
-        serde_json::from_str(&export("format=json&kind=release").await).unwrap();
-    assert_eq!(none, []);
-    assert_eq!(export("format=csv&kind=release").await.lines().count(), 1);
 }
 
 #[tokio::test]

@@ -56,42 +56,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     console.wait_for_znode("/billing/eu/locks/c").await;
     console.wait_for_znode(&waiter).await;
 
-    let attempt = console
-        .post("/clusters/test/recipes/try", &billing_recipe())
-        .await;
-    assert_eq!(attempt.status, 200, "{}", attempt.text);
-
-    let trial: RecipeTrial = attempt.json();
-    assert_eq!((trial.paths, trial.recognised), (3, 3), "{trial:?}");
-    let found = &trial.matches[0];
-    assert_eq!(
-        (
-            found.path.as_str(),
-            found.members,
-            found.others,
-            found.waiting
-        ),
-        ("/billing/eu/locks/a", 2, 0, 1)
-    );
-    assert_eq!(found.holders[0].path.as_str(), holder);
-    assert_eq!(found.holders[0].identity.as_deref(), Some("h1"));
-
-    let before: RecipesBody = console.get_json("/recipes").await;
-    assert_eq!(
-        (before.declared.len(), before.kept.len()),
-        (0, 0),
-        "a trial saves nothing"
-    );
-
-    let kazoo = before
-        .known
-        .iter()
-        .find(|known| known.recipe.0.contains(&"kazoo.Lock".to_owned()))
-        .unwrap();
-    assert_eq!(
-        (kazoo.kind, kazoo.confidence),
-        (RecipeKind::Lock(LockKind::Mutex), Confidence::Certain)
-    );
+    try_billing_recipe(&console, &holder).await;
 
     let saved = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(saved.status, 200, "{}", saved.text);
@@ -161,6 +126,53 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         ("declared.billing", 1)
     );
 
+    change_and_rename_recipe(&console).await;
+
+    delete_recipe(&console).await;
+
+    assert_recipe_changes_are_logged(&console).await;
+}
+
+async fn try_billing_recipe(console: &Console, holder: &str) {
+    let attempt = console
+        .post("/clusters/test/recipes/try", &billing_recipe())
+        .await;
+    assert_eq!(attempt.status, 200, "{}", attempt.text);
+
+    let trial: RecipeTrial = attempt.json();
+    assert_eq!((trial.paths, trial.recognised), (3, 3), "{trial:?}");
+    let found = &trial.matches[0];
+    assert_eq!(
+        (
+            found.path.as_str(),
+            found.members,
+            found.others,
+            found.waiting
+        ),
+        ("/billing/eu/locks/a", 2, 0, 1)
+    );
+    assert_eq!(found.holders[0].path.as_str(), holder);
+    assert_eq!(found.holders[0].identity.as_deref(), Some("h1"));
+
+    let before: RecipesBody = console.get_json("/recipes").await;
+    assert_eq!(
+        (before.declared.len(), before.kept.len()),
+        (0, 0),
+        "a trial saves nothing"
+    );
+
+    let kazoo = before
+        .known
+        .iter()
+        .find(|known| known.recipe.0.contains(&"kazoo.Lock".to_owned()))
+        .unwrap();
+    assert_eq!(
+        (kazoo.kind, kazoo.confidence),
+        (RecipeKind::Lock(LockKind::Mutex), Confidence::Certain)
+    );
+}
+
+async fn change_and_rename_recipe(console: &Console) {
     let narrow = billing_recipe_with("path", json!("/billing/eu/locks/a"));
     let reply = console.put("/recipes/billing", &narrow).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
@@ -195,7 +207,9 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
             .status,
         200
     );
+}
 
+async fn delete_recipe(console: &Console) {
     let deleted = console.delete("/recipes/billing").await;
     assert_eq!(deleted.status, 200, "{}", deleted.text);
     let lock = console.lock("/billing/eu/locks/a").await;
@@ -210,7 +224,9 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         (unknown.status, unknown.problem().code),
         (404, RefusalCode::NoRecipe)
     );
+}
 
+async fn assert_recipe_changes_are_logged(console: &Console) {
     let audit = console.audit().await.items;
     let entries: Vec<_> = audit
         .iter()
@@ -321,6 +337,67 @@ async fn requeue_in_declared_queue_keeps_priority() {
 #[tokio::test]
 async fn invalid_or_cross_origin_recipes_are_refused() {
     let Fixture { console, zookeeper } = Fixture::start().await;
+    assert_invalid_recipes_are_refused(&console).await;
+
+    for (method, url) in [
+        ("POST", "/recipes"),
+        ("POST", "/clusters/test/recipes/try"),
+        ("PUT", "/recipes/a"),
+        ("DELETE", "/recipes/a"),
+    ] {
+        let reply = console
+            .send(console.request(method, url).json(&billing_recipe()))
+            .await;
+        assert_eq!(
+            (reply.status, reply.problem().code),
+            (403, RefusalCode::ForeignRequest),
+            "{method} {url}"
+        );
+    }
+
+    assert_eq!(
+        console.get_json::<RecipesBody>("/recipes").await.declared,
+        []
+    );
+    assert!(!console.data_dir().join("recipes.toml").exists());
+    assert_eq!(
+        console.audit().await.items,
+        [],
+        "invalid recipes are not logged"
+    );
+
+    let table = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
+    let config = format!("read_only = true\n{table}");
+    let mut console = Console::start_with_config(&zookeeper.connect(), &config).await;
+    console.wait_until_live(TIMEOUT).await;
+
+    let refused = console.post("/recipes", &billing_recipe()).await;
+    assert_eq!(
+        (refused.status, refused.problem().code),
+        (403, RefusalCode::ReadOnly)
+    );
+
+    let attempt = console
+        .post("/clusters/test/recipes/try", &billing_recipe())
+        .await;
+    assert_eq!(attempt.status, 200, "a trial changes nothing");
+
+    let body: RecipesBody = console.get_json("/recipes").await;
+    assert_eq!(
+        (body.declared[0].name.as_str(), body.kept.len()),
+        ("ours", 0)
+    );
+
+    console.write_config(table);
+    console.restart().await;
+    let configured = console.delete("/recipes/ours").await;
+    assert_eq!(
+        (configured.status, configured.problem().code),
+        (422, RefusalCode::NotAllowed)
+    );
+}
+
+async fn assert_invalid_recipes_are_refused(console: &Console) {
     let with = billing_recipe_with;
     for (declaration, status, code, expected) in [
         (
@@ -395,63 +472,6 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
             );
         }
     }
-
-    for (method, url) in [
-        ("POST", "/recipes"),
-        ("POST", "/clusters/test/recipes/try"),
-        ("PUT", "/recipes/a"),
-        ("DELETE", "/recipes/a"),
-    ] {
-        let reply = console
-            .send(console.request(method, url).json(&billing_recipe()))
-            .await;
-        assert_eq!(
-            (reply.status, reply.problem().code),
-            (403, RefusalCode::ForeignRequest),
-            "{method} {url}"
-        );
-    }
-
-    assert_eq!(
-        console.get_json::<RecipesBody>("/recipes").await.declared,
-        []
-    );
-    assert!(!console.data_dir().join("recipes.toml").exists());
-    assert_eq!(
-        console.audit().await.items,
-        [],
-        "invalid recipes are not logged"
-    );
-
-    let table = "[[recipe]]\nname = 'ours'\npath = '/ours'\nkind = 'mutex'\nmembers = '.*'\n";
-    let config = format!("read_only = true\n{table}");
-    let mut console = Console::start_with_config(&zookeeper.connect(), &config).await;
-    console.wait_until_live(TIMEOUT).await;
-
-    let refused = console.post("/recipes", &billing_recipe()).await;
-    assert_eq!(
-        (refused.status, refused.problem().code),
-        (403, RefusalCode::ReadOnly)
-    );
-
-    let attempt = console
-        .post("/clusters/test/recipes/try", &billing_recipe())
-        .await;
-    assert_eq!(attempt.status, 200, "a trial changes nothing");
-
-    let body: RecipesBody = console.get_json("/recipes").await;
-    assert_eq!(
-        (body.declared[0].name.as_str(), body.kept.len()),
-        ("ours", 0)
-    );
-
-    console.write_config(table);
-    console.restart().await;
-    let configured = console.delete("/recipes/ours").await;
-    assert_eq!(
-        (configured.status, configured.problem().code),
-        (422, RefusalCode::NotAllowed)
-    );
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use harness::console::{NO_ZOOKEEPER, run_command, run_with_config, serve_arguments};
 use harness::tls_server::CertificateAuthority;
 use harness::user::{PASSWORD, users_config};
-use harness::{Console, HTTP, TIMEOUT, eventually, write_private_file};
+use harness::{Console, HTTP, Reply, TIMEOUT, eventually, write_private_file};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -243,56 +243,59 @@ async fn every_response_has_security_headers() {
         ),
     ];
 
+    for (kind, reply, status) in &responses {
+        assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
+        assert_security_headers(reply, kind);
+    }
+}
+
+fn assert_security_headers(reply: &Reply, kind: &str) {
     let common = [
         ("x-content-type-options", "nosniff"),
         ("referrer-policy", "no-referrer"),
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
     ];
-
-    for (kind, reply, status) in &responses {
-        assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
-        for (name, value) in common {
-            assert_eq!(reply.headers[name], value, "{kind}: {name}");
-        }
-
-        let policy = reply.headers["content-security-policy"].to_str().unwrap();
-        for part in [
-            "default-src 'none'",
-            "script-src 'self' 'wasm-unsafe-eval'",
-            "frame-ancestors 'none'",
-            "base-uri 'none'",
-            "require-trusted-types-for 'script'",
-            "trusted-types default",
-        ] {
-            assert!(policy.contains(part), "{kind}: {policy}");
-        }
-
-        assert!(
-            !policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"),
-            "{kind}: {policy}"
-        );
-
-        let foreign = reply
-            .headers
-            .keys()
-            .find(|name| name.as_str().starts_with("access-control-"));
-        assert_eq!(foreign, None, "{kind}: no cross-origin access");
-        assert!(
-            !reply.headers.contains_key("strict-transport-security"),
-            "{kind}: only with TLS"
-        );
-
-        if reply.media_type.contains("json") {
-            assert_eq!(reply.headers["cache-control"], "no-store", "{kind}");
-        }
-
-        assert!(!reply.headers.contains_key("server"), "{kind}");
-        assert!(
-            !reply.text.contains("evil.example"),
-            "{kind}: the host is not repeated"
-        );
+    for (name, value) in common {
+        assert_eq!(reply.headers[name], value, "{kind}: {name}");
     }
+
+    let policy = reply.headers["content-security-policy"].to_str().unwrap();
+    for part in [
+        "default-src 'none'",
+        "script-src 'self' 'wasm-unsafe-eval'",
+        "frame-ancestors 'none'",
+        "base-uri 'none'",
+        "require-trusted-types-for 'script'",
+        "trusted-types default",
+    ] {
+        assert!(policy.contains(part), "{kind}: {policy}");
+    }
+
+    assert!(
+        !policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"),
+        "{kind}: {policy}"
+    );
+
+    let foreign = reply
+        .headers
+        .keys()
+        .find(|name| name.as_str().starts_with("access-control-"));
+    assert_eq!(foreign, None, "{kind}: no cross-origin access");
+    assert!(
+        !reply.headers.contains_key("strict-transport-security"),
+        "{kind}: only with TLS"
+    );
+
+    if reply.media_type.contains("json") {
+        assert_eq!(reply.headers["cache-control"], "no-store", "{kind}");
+    }
+
+    assert!(!reply.headers.contains_key("server"), "{kind}");
+    assert!(
+        !reply.text.contains("evil.example"),
+        "{kind}: the host is not repeated"
+    );
 }
 
 #[tokio::test]

@@ -131,23 +131,7 @@ async fn past_matches_clients_even_after_crash() {
     let held = timeline.durations.held.unwrap();
     assert!((300..10_000).contains(&held.p50_ms), "{held:?}");
 
-    let mut stream = StreamClient::open(&fixture.console).await;
-    let view = View::Lock {
-        path: ZnodePath::parse(LOCK).unwrap(),
-    };
-    let id = stream.subscribe_at(view, Some(moments[3].at)).await;
-
-    let shows_holder = |content: &Content| match content {
-        Content::Lock(detail) => {
-            detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0]
-        }
-        _ => false,
-    };
-
-    stream
-        .wait_for(id, "the holder at that time", shows_holder)
-        .await;
-    drop(stream);
+    assert_stream_shows_past(&fixture.console, &moments[3]).await;
 
     // Changes of the last second are lost.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
@@ -176,6 +160,25 @@ async fn past_matches_clients_even_after_crash() {
             "at {at}, after the crash"
         );
     }
+}
+
+async fn assert_stream_shows_past(console: &Console, moment: &Moment) {
+    let mut stream = StreamClient::open(console).await;
+    let view = View::Lock {
+        path: ZnodePath::parse(LOCK).unwrap(),
+    };
+    let id = stream.subscribe_at(view, Some(moment.at)).await;
+
+    let shows_holder = |content: &Content| match content {
+        Content::Lock(detail) => {
+            detail.holders[0].session.unwrap().to_string() == moment.sessions[0]
+        }
+        _ => false,
+    };
+
+    stream
+        .wait_for(id, "the holder at that time", shows_holder)
+        .await;
 }
 
 #[tokio::test]

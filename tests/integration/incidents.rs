@@ -127,6 +127,10 @@ async fn long_wait_is_alerted_once_and_resolved() {
         (&json!("resolved"), &opened["incident"])
     );
 
+    assert_ended_by_release(console, &incident).await;
+}
+
+async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
     let url = format!("/clusters/test/incidents/{}", incident.id);
     let ended: Incident = console.get_json(&url).await;
     assert!(
@@ -199,48 +203,8 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         404
     );
 
-    let contention = async |user: &ApiClient| {
-        user.get_json::<ContentionMap>("/clusters/test/history/contention")
-            .await
-    };
-
-    eventually(
-        "both waits are in the contention map",
-        TIMEOUT,
-        async || {
-            let map = contention(&bob).await;
-            if map.rows.len() == 2 {
-                Ok(())
-            } else {
-                Err(map.rows)
-            }
-        },
-    )
-    .await;
-
-    let map = contention(&vic).await;
-    assert_eq!(
-        (map.rows.len(), map.rows[0].name.as_str()),
-        (1, "/open/lock")
-    );
-    assert_eq!(
-        map.total.iter().sum::<u64>(),
-        map.rows[0].blocked_ms,
-        "hidden locks are not in the total"
-    );
-
-    let mut znode_counts = Vec::new();
-    for (user, expected) in [(&vic, false), (&bob, true)] {
-        let metrics = user.metrics().await;
-        assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
-        assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
-
-        let count = metrics
-            .lines()
-            .find(|line| line.starts_with("zooscope_znodes{"));
-        znode_counts.push(count.unwrap().to_owned());
-    }
-    assert_ne!(znode_counts[0], znode_counts[1]);
+    assert_contention_omits_hidden_lock(&vic, &bob).await;
+    assert_metrics_omit_hidden_lock(&vic, &bob).await;
 
     receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
     let url = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
@@ -284,6 +248,53 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         .map(|message| &message["about"]["lock"])
         .collect();
     assert_eq!(scopes, [&json!("/open/lock")]);
+}
+
+async fn assert_contention_omits_hidden_lock(vic: &ApiClient, bob: &ApiClient) {
+    let contention = async |user: &ApiClient| {
+        user.get_json::<ContentionMap>("/clusters/test/history/contention")
+            .await
+    };
+
+    eventually(
+        "both waits are in the contention map",
+        TIMEOUT,
+        async || {
+            let map = contention(bob).await;
+            if map.rows.len() == 2 {
+                Ok(())
+            } else {
+                Err(map.rows)
+            }
+        },
+    )
+    .await;
+
+    let map = contention(vic).await;
+    assert_eq!(
+        (map.rows.len(), map.rows[0].name.as_str()),
+        (1, "/open/lock")
+    );
+    assert_eq!(
+        map.total.iter().sum::<u64>(),
+        map.rows[0].blocked_ms,
+        "hidden locks are not in the total"
+    );
+}
+
+async fn assert_metrics_omit_hidden_lock(vic: &ApiClient, bob: &ApiClient) {
+    let mut znode_counts = Vec::new();
+    for (user, expected) in [(vic, false), (bob, true)] {
+        let metrics = user.metrics().await;
+        assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
+        assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
+
+        let count = metrics
+            .lines()
+            .find(|line| line.starts_with("zooscope_znodes{"));
+        znode_counts.push(count.unwrap().to_owned());
+    }
+    assert_ne!(znode_counts[0], znode_counts[1]);
 }
 
 fn hide_rule(path: &str) -> String {

@@ -423,13 +423,6 @@ async fn step_up_needs_fresh_proof_of_same_user() {
 #[tokio::test]
 async fn only_provider_signs_users_out() {
     let fixture = OidcFixture::start().await;
-    let post_logout = async |token: &str| {
-        let form = format!("logout_token={token}");
-        let request = fixture.console.root_request("POST", "/oidc/backchannel");
-        let request = request.header("content-type", "application/x-www-form-urlencoded");
-        fixture.console.send(request.body(form)).await
-    };
-
     let signed_in = async || {
         let reply = fixture.sign_in(TokenSignature::Rsa, |_| {}).await;
         session_cookie(&reply).unwrap_or_else(|| panic!("{}: {}", reply.status, reply.text))
@@ -453,9 +446,90 @@ async fn only_provider_signs_users_out() {
     };
 
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
+    let invalid = invalid_logout_tokens(valid);
+
+    for (number, (what, claims, signature)) in invalid.iter().enumerate() {
+        if number % 10 == 9 {
+            tokio::time::sleep(Duration::from_millis(1_100)).await;
+        }
+
+        let reply = post_logout(&fixture, &fixture.idp.sign(claims, *signature)).await;
+        assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
+        assert!(
+            is_signed_in(&first).await && is_signed_in(&second).await,
+            "{what}"
+        );
+    }
+
+    for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
+        assert!(post_logout(&fixture, text).await.status >= 400, "{text}");
+    }
+
+    let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
+    assert_eq!(fixture.console.send(without_token).await.status, 400);
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+
+    let user = fixture.console.with_cookie(&first);
+    let mut stream = user.stream(Codec::Json).await;
+    stream.load(View::Overview).await;
+
+    let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
+    let reply = post_logout(&fixture, &token).await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    assert_eq!(reply.headers["cache-control"], "no-store");
+    assert!(
+        !is_signed_in(&first).await && !is_signed_in(&second).await,
+        "all sessions of the user have ended"
+    );
+    assert!(
+        is_signed_in(&other).await,
+        "other users keep their sessions"
+    );
+
+    let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
+    assert!(reason.unwrap_or_default().contains("sign in again"));
+
+    // A logout token works once.
+    let third = signed_in().await;
+    assert_eq!(post_logout(&fixture, &token).await.status, 400);
+    assert!(is_signed_in(&third).await);
+    assert!(
+        !fixture.console.log().contains(&token),
+        "the token is not logged"
+    );
+
+    assert_logout_flood_is_throttled(&fixture).await;
+}
+
+async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {
+    let form = format!("logout_token={token}");
+    let request = fixture.console.root_request("POST", "/oidc/backchannel");
+    let request = request.header("content-type", "application/x-www-form-urlencoded");
+    fixture.console.send(request.body(form)).await
+}
+
+async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
+    let flood = (0..100).map(|number| {
+        let token = fixture.idp.sign(
+            &fixture
+                .idp
+                .logout_claims("nobody", &format!("flood-{number}")),
+            TokenSignature::WrongKey,
+        );
+        async move { post_logout(fixture, &token).await.status }
+    });
+
+    let statuses = futures::future::join_all(flood).await;
+    assert!(
+        statuses.iter().filter(|status| **status == 503).count() >= 50,
+        "{statuses:?}"
+    );
+}
+
+/// The defect, the claims and the signature of each token.
+fn invalid_logout_tokens(valid: impl Fn() -> Value) -> Vec<(&'static str, Value, TokenSignature)> {
     let now = zooscope::clock::now().0 / 1_000;
 
-    // Invalid logout tokens.
     let mut invalid: Vec<(&str, Value, TokenSignature)> = Vec::new();
     for signature in INVALID_SIGNATURES
         .into_iter()
@@ -497,71 +571,5 @@ async fn only_provider_signs_users_out() {
         invalid.push((what, claims, TokenSignature::Rsa));
     }
 
-    for (number, (what, claims, signature)) in invalid.iter().enumerate() {
-        if number % 10 == 9 {
-            tokio::time::sleep(Duration::from_millis(1_100)).await;
-        }
-
-        let reply = post_logout(&fixture.idp.sign(claims, *signature)).await;
-        assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
-        assert!(
-            is_signed_in(&first).await && is_signed_in(&second).await,
-            "{what}"
-        );
-    }
-
-    for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
-        assert!(post_logout(text).await.status >= 400, "{text}");
-    }
-
-    let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
-    assert_eq!(fixture.console.send(without_token).await.status, 400);
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
-
-    let user = fixture.console.with_cookie(&first);
-    let mut stream = user.stream(Codec::Json).await;
-    stream.load(View::Overview).await;
-
-    let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
-    let reply = post_logout(&token).await;
-    assert_eq!(reply.status, 200, "{}", reply.text);
-    assert_eq!(reply.headers["cache-control"], "no-store");
-    assert!(
-        !is_signed_in(&first).await && !is_signed_in(&second).await,
-        "all sessions of the user have ended"
-    );
-    assert!(
-        is_signed_in(&other).await,
-        "other users keep their sessions"
-    );
-
-    let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
-    assert!(reason.unwrap_or_default().contains("sign in again"));
-
-    // A logout token works once.
-    let third = signed_in().await;
-    assert_eq!(post_logout(&token).await.status, 400);
-    assert!(is_signed_in(&third).await);
-    assert!(
-        !fixture.console.log().contains(&token),
-        "the token is not logged"
-    );
-
-    // Most requests of a flood are refused immediately.
-    let flood = (0..100).map(|number| {
-        let token = fixture.idp.sign(
-            &fixture
-                .idp
-                .logout_claims("nobody", &format!("flood-{number}")),
-            TokenSignature::WrongKey,
-        );
-        let post_logout = &post_logout;
-        async move { post_logout(&token).await.status }
-    });
-
-    let statuses = futures::future::join_all(flood).await;
-    assert!(
-        statuses.iter().filter(|status| **status == 503).count() >= 50,
-        "{statuses:?}"
-    );
+    invalid
 }

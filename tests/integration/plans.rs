@@ -107,7 +107,10 @@ async fn plan_is_bound_to_user_and_executed_once() {
         RefusalCode::UnknownPlan
     );
 
-    // Reloading the rules invalidates all plans.
+    assert_reload_invalidates_plans(console, &ann, &eve).await;
+}
+
+async fn assert_reload_invalidates_plans(console: &Console, ann: &ApiClient, eve: &ApiClient) {
     let items = ann.wait_for_items("/ticket/queue", 3).await;
     let plan = ann
         .plan(&dead_letter_action(items.last().unwrap()))
@@ -123,7 +126,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             .code
     };
 
-    assert_eq!(execute_bulk(&eve, "bulk-1").await, RefusalCode::UnknownPlan);
+    assert_eq!(execute_bulk(eve, "bulk-1").await, RefusalCode::UnknownPlan);
     console
         .add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n")
         .await;
@@ -131,7 +134,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
         ann.execute_plan(&plan, "ticket-4").await.unwrap_err().code,
         RefusalCode::UnknownPlan
     );
-    assert_eq!(execute_bulk(&ann, "bulk-2").await, RefusalCode::UnknownPlan);
+    assert_eq!(execute_bulk(ann, "bulk-2").await, RefusalCode::UnknownPlan);
 }
 
 #[tokio::test]

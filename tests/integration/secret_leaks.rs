@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::user::{PASSWORD, hex_sha256, session_cookie, token_config};
-use harness::{TIMEOUT, eventually};
+use harness::{ApiClient, Console, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::auth::{start_with_users, start_without_zookeeper};
@@ -17,25 +17,10 @@ async fn secrets_never_leak_even_after_panic() {
     let client = fixture.client().await;
     create_items(&client, "/canaries/queue", "item", 4).await;
 
-    let mut replies = Vec::new();
     let mut cookies = Vec::new();
     let console = &fixture.console;
 
-    // Users type secrets into the wrong field.
-    replies.push(
-        console
-            .try_sign_in("typed-canary-as-name", "x")
-            .await
-            .unwrap_err()
-            .text,
-    );
-    replies.push(
-        console
-            .try_sign_in("bob", "typed-canary-as-password")
-            .await
-            .unwrap_err()
-            .text,
-    );
+    let mut replies = type_secrets_into_wrong_fields(console).await;
 
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     cookies.push(
@@ -65,6 +50,74 @@ async fn secrets_never_leak_even_after_panic() {
         .text,
     );
 
+    panic_during_actions(console, &bob, &mut replies).await;
+
+    for url in [
+        "/clusters",
+        "/audit?limit=1000",
+        "/session",
+        "/clusters/test/events",
+        "/audit/export?format=csv",
+    ] {
+        replies.push(bob.get(url).await.text);
+    }
+
+    replies.push(bob.metrics().await);
+    let password_hash = configured_password_hash(&fixture.console);
+    let mut secrets = vec![
+        PASSWORD.to_owned(),
+        token.to_owned(),
+        "typed-canary-as-name".to_owned(),
+        "typed-canary-as-password".to_owned(),
+        "wrong-canary-token".to_owned(),
+        "stale-canary-cookie".to_owned(),
+        "step-canary-password".to_owned(),
+        password_hash,
+    ];
+    secrets.extend(cookies);
+
+    // A stored hash would allow an offline search for the token.
+    secrets.push(hex_sha256(token));
+
+    let mut outputs = read_outputs(&fixture.console).await;
+
+    outputs.extend(
+        replies
+            .into_iter()
+            .enumerate()
+            .map(|(number, text)| (format!("answer {number}"), text)),
+    );
+
+    for (source, text) in &outputs {
+        for secret in &secrets {
+            assert!(
+                !text.contains(secret.as_str()),
+                "{source} contains {secret}"
+            );
+        }
+    }
+
+    assert_no_core_dumps(&fixture.console);
+    assert_restart_closes_actions(&mut fixture.console).await;
+}
+
+fn configured_password_hash(console: &Console) -> String {
+    let phc = console.read_config();
+    let phc = phc
+        .lines()
+        .find_map(|line| line.strip_prefix("password = '$argon2id$v=19$m=19456,t=2,p=1$"))
+        .unwrap();
+
+    phc.trim_end_matches('\'').to_owned()
+}
+
+async fn type_secrets_into_wrong_fields(console: &Console) -> Vec<String> {
+    let as_name = console.try_sign_in("typed-canary-as-name", "x").await;
+    let as_password = console.try_sign_in("bob", "typed-canary-as-password").await;
+    vec![as_name.unwrap_err().text, as_password.unwrap_err().text]
+}
+
+async fn panic_during_actions(console: &Console, bob: &ApiClient, replies: &mut Vec<String>) {
     let items = bob.wait_for_items("/canaries/queue", 4).await;
     for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
         let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap();
@@ -84,59 +137,29 @@ async fn secrets_never_leak_even_after_panic() {
     let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap();
     let done = bob.post_confirmation(&plan, "p-9").await;
     assert_eq!(done.status, 200, "actions still work: {}", done.text);
+}
 
-    for url in [
-        "/clusters",
-        "/audit?limit=1000",
-        "/session",
-        "/clusters/test/events",
-        "/audit/export?format=csv",
-    ] {
-        replies.push(bob.get(url).await.text);
-    }
-
-    replies.push(bob.metrics().await);
-    let phc = fixture.console.read_config();
-    let phc = phc
-        .lines()
-        .find_map(|line| line.strip_prefix("password = '$argon2id$v=19$m=19456,t=2,p=1$"))
-        .unwrap();
-    let mut secrets = vec![
-        PASSWORD.to_owned(),
-        token.to_owned(),
-        "typed-canary-as-name".to_owned(),
-        "typed-canary-as-password".to_owned(),
-        "wrong-canary-token".to_owned(),
-        "stale-canary-cookie".to_owned(),
-        "step-canary-password".to_owned(),
-        phc.trim_end_matches('\'').to_owned(),
-    ];
-    secrets.extend(cookies);
-
-    // A stored hash would allow an offline search for the token.
-    secrets.push(hex_sha256(token));
-    let process = format!("/proc/{}", fixture.console.pid());
-    let read = |path: String| {
-        String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
-    };
+/// The name and text of the log, the environment, the command line and each data file.
+async fn read_outputs(console: &Console) -> Vec<(String, String)> {
+    let process = format!("/proc/{}", console.pid());
     let mut outputs = vec![
-        ("log".to_owned(), fixture.console.log()),
-        ("environment".to_owned(), read(format!("{process}/environ"))),
+        ("log".to_owned(), console.log()),
+        (
+            "environment".to_owned(),
+            read_lossy(format!("{process}/environ")),
+        ),
         (
             "command line".to_owned(),
-            read(format!("{process}/cmdline")),
+            read_lossy(format!("{process}/cmdline")),
         ),
     ];
 
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    for entry in std::fs::read_dir(fixture.console.data_dir())
-        .unwrap()
-        .flatten()
-    {
+    for entry in std::fs::read_dir(console.data_dir()).unwrap().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let mode = entry.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "only the owner can read {name}");
-        outputs.push((name, read(entry.path().display().to_string())));
+        outputs.push((name, read_lossy(entry.path().display().to_string())));
     }
 
     assert!(
@@ -146,24 +169,12 @@ async fn secrets_never_leak_even_after_panic() {
         "the audit log was searched"
     );
 
-    outputs.extend(
-        replies
-            .into_iter()
-            .enumerate()
-            .map(|(number, text)| (format!("answer {number}"), text)),
-    );
+    outputs
+}
 
-    for (source, text) in &outputs {
-        for secret in &secrets {
-            assert!(
-                !text.contains(secret.as_str()),
-                "{source} contains {secret}"
-            );
-        }
-    }
-
-    // No core dumps.
-    let limits = read(format!("{process}/limits"));
+fn assert_no_core_dumps(console: &Console) {
+    let process = format!("/proc/{}", console.pid());
+    let limits = read_lossy(format!("{process}/limits"));
     let core = limits
         .lines()
         .find(|line| line.starts_with("Max core file size"))
@@ -173,9 +184,15 @@ async fn secrets_never_leak_even_after_panic() {
         ["0", "0"],
         "{limits}"
     );
+}
 
-    fixture.console.restart().await;
-    let bob = fixture.console.sign_in("bob").await;
+fn read_lossy(path: String) -> String {
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+}
+
+async fn assert_restart_closes_actions(console: &mut Console) {
+    console.restart().await;
+    let bob = console.sign_in("bob").await;
     eventually("no action is open", TIMEOUT, async || {
         let open: Value = bob
             .get_json("/audit?each=action&outcome=open&limit=100")

@@ -364,10 +364,8 @@ async fn policy_decides_who_changes_znodes() {
         user.plan(action).await.err().map(|problem| problem.code)
     };
     let forbidden = Some(RefusalCode::Forbidden);
-    let (open, secret) = (
-        bob.wait_for_target("/open/config").await,
-        bob.wait_for_target("/open/secret").await,
-    );
+    let open = bob.wait_for_target("/open/config").await;
+    let secret = bob.wait_for_target("/open/secret").await;
 
     let closed = bob.wait_for_target("/closed/config").await;
     assert_eq!(code(&ann, &set_data(&open, b"new")).await, None);

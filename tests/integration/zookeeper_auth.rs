@@ -160,6 +160,10 @@ async fn mirror_reads_and_actor_acts() {
     )
     .await;
 
+    assert_passwords_are_not_revealed(&console).await;
+}
+
+async fn assert_passwords_are_not_revealed(console: &Console) {
     let log = console.log();
     assert!(
         !log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD),

@@ -41,11 +41,6 @@ pub async fn measure(
     };
     let id = stream.subscribe(view).await;
 
-    let has_members = |content: &Content, members: usize| match content {
-        Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == members,
-        _ => false,
-    };
-
     stream
         .wait_for(id, "the lock is shown", |content| has_members(content, 1))
         .await;
@@ -96,13 +91,7 @@ pub async fn measure(
         ticks.tick().await;
         let sent = Instant::now();
 
-        match change % 2 {
-            0 => create_contender(&writer, 1 + change / 2).await,
-            _ => writer
-                .delete(&contender_path(1 + change / 2), None)
-                .await
-                .expect("the waiter is deleted"),
-        }
+        add_or_remove_waiter(&writer, change).await;
 
         let limit = Duration::from_secs(5);
         let event = tokio::time::timeout(limit, events.recv())
@@ -126,6 +115,23 @@ pub async fn measure(
     Latency {
         frame: Quantiles::of(frame),
         watch: Quantiles::of(watch),
+    }
+}
+
+fn has_members(content: &Content, members: usize) -> bool {
+    match content {
+        Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == members,
+        _ => false,
+    }
+}
+
+async fn add_or_remove_waiter(writer: &Client, change: usize) {
+    match change % 2 {
+        0 => create_contender(writer, 1 + change / 2).await,
+        _ => writer
+            .delete(&contender_path(1 + change / 2), None)
+            .await
+            .expect("the waiter is deleted"),
     }
 }
 

@@ -54,12 +54,8 @@ pub async fn measure(
     rate: usize,
     span: Duration,
 ) -> BrowserLoad {
-    let mut locks = ContendedLocks::create(connect).await;
-    crate::eventually("the locks are recognised", TIMEOUT, async || {
-        let found = console.locks().await.len();
-        if found >= LOCKS { Ok(()) } else { Err(found) }
-    })
-    .await;
+    let locks = ContendedLocks::create(connect).await;
+    wait_for_locks(console).await;
 
     let before = console.resident_kib();
     let committed: CommitTimes = Arc::default();
@@ -108,21 +104,7 @@ pub async fn measure(
     let mut stalled = StreamClient::open(console).await;
     stalled.subscribe(view()).await;
 
-    // Use a separate thread, so that the browsers don't slow down the changes.
-    let changing = {
-        let committed = committed.clone();
-        let runtime = tokio::runtime::Handle::current();
-        std::thread::spawn(move || {
-            let thread_runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .expect("a runtime");
-            // The sessions belong to the outer runtime.
-            let _entered = runtime.enter();
-            let changes = thread_runtime.block_on(locks.hand_over_locks(rate, span, &committed));
-            (locks, changes)
-        })
-    };
+    let changing = spawn_handovers(locks, rate, span, committed.clone());
 
     let start = (Instant::now(), console.cpu_time());
     let changed = tokio::task::spawn_blocking(move || changing.join())
@@ -144,13 +126,7 @@ pub async fn measure(
     let expected = locks.actual_holders().await;
     stop.send_replace(true);
 
-    let mut correct = 0;
-    let mut last = ended;
-    while let Some(browser) = tasks.join_next().await {
-        let (shown, updated_at) = browser.expect("a browser");
-        correct += usize::from(shown == expected);
-        last = last.max(updated_at);
-    }
+    let (correct, last) = join_browsers(&mut tasks, &expected, ended).await;
 
     drop(stalled);
     let lag = Quantiles::of(lags.lock().clone());
@@ -166,6 +142,51 @@ pub async fn measure(
         converged_after: (correct == browsers).then(|| last - ended),
         correct_browsers: correct,
     }
+}
+
+/// Uses a separate thread, so that the browsers don't slow down the changes. It returns the locks and the number of handovers.
+fn spawn_handovers(
+    mut locks: ContendedLocks,
+    rate: usize,
+    span: Duration,
+    committed: CommitTimes,
+) -> std::thread::JoinHandle<(ContendedLocks, usize)> {
+    let runtime = tokio::runtime::Handle::current();
+    std::thread::spawn(move || {
+        let thread_runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("a runtime");
+        // The sessions belong to the outer runtime.
+        let _entered = runtime.enter();
+        let changes = thread_runtime.block_on(locks.hand_over_locks(rate, span, &committed));
+        (locks, changes)
+    })
+}
+
+async fn wait_for_locks(console: &Console) {
+    crate::eventually("the locks are recognised", TIMEOUT, async || {
+        let found = console.locks().await.len();
+        if found >= LOCKS { Ok(()) } else { Err(found) }
+    })
+    .await;
+}
+
+/// Returns how many browsers show the expected holders, and the time of the last update.
+async fn join_browsers(
+    tasks: &mut JoinSet<(Holders, Instant)>,
+    expected: &Holders,
+    ended: Instant,
+) -> (usize, Instant) {
+    let mut correct = 0;
+    let mut last = ended;
+    while let Some(browser) = tasks.join_next().await {
+        let (shown, updated_at) = browser.expect("a browser");
+        correct += usize::from(shown == *expected);
+        last = last.max(updated_at);
+    }
+
+    (correct, last)
 }
 
 /// Equal frames of all browsers are stored once.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
+use zookeeper_client::Client;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::{
@@ -58,28 +59,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     })
     .await;
 
-    let [changed, created, deleted] = CHANGES;
-    for directory in 0..changed {
-        client
-            .set_data(&TreeSize::leaf(directory, 0), b"changed", None)
-            .await
-            .expect("a write");
-    }
-
-    for directory in changed..changed + created {
-        let path = format!("{}/more", TreeSize::directory(directory));
-        client
-            .create(&path, b"", &PERSISTENT)
-            .await
-            .expect("a creation");
-    }
-
-    for directory in changed + created..changed + created + deleted {
-        client
-            .delete(&TreeSize::leaf(directory, 0), None)
-            .await
-            .expect("a deletion");
-    }
+    change_znodes(&client).await;
 
     proxy.heal();
     let start = Instant::now();
@@ -97,6 +77,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         frames[received] += 1;
     }
 
+    let [changed, created, deleted] = CHANGES;
     memory::wait_for_znodes(
         &console,
         znodes + created as u64 - deleted as u64,
@@ -138,6 +119,32 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         reported_differences: reported,
         changed_frames: frames,
         unchanged_frames: unchanged,
+    }
+}
+
+async fn change_znodes(client: &Client) {
+    let [changed, created, deleted] = CHANGES;
+
+    for directory in 0..changed {
+        client
+            .set_data(&TreeSize::leaf(directory, 0), b"changed", None)
+            .await
+            .expect("a write");
+    }
+
+    for directory in changed..changed + created {
+        let path = format!("{}/more", TreeSize::directory(directory));
+        client
+            .create(&path, b"", &PERSISTENT)
+            .await
+            .expect("a creation");
+    }
+
+    for directory in changed + created..changed + created + deleted {
+        client
+            .delete(&TreeSize::leaf(directory, 0), None)
+            .await
+            .expect("a deletion");
     }
 }
 

@@ -72,16 +72,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
             .map(|(number, client)| write_until_stopped(client, number, &stop, &done)),
     );
 
-    let probing = async {
-        let mut writes = Vec::new();
-        let mut ticks = interval(PROBE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            let stat = probe.set_data(PROBE, b"x", None).await.expect("a write");
-            writes.push((stat.version, Instant::now()));
-        }
-        writes
-    };
+    let probing = write_probes(&probe, &stop);
 
     let timing = async {
         let start = (Instant::now(), console.cpu_time());
@@ -115,20 +106,8 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
     }
 
     stream_task.abort();
-    // All created znodes are deleted again.
-    let znodes = zookeeper::walk(&probe, ROOT).await.len();
 
-    let is_complete = async || match console.node(ROOT).await {
-        Some(node) if usize::try_from(node.stat.num_children) == Ok(znodes - 1) => Ok(()),
-        other => Err(other),
-    };
-
-    crate::eventually(
-        "the mirror is complete",
-        Duration::from_secs(60),
-        is_complete,
-    )
-    .await;
+    wait_for_complete_mirror(console, &probe).await;
 
     let caught_up_after = ended.elapsed();
     let lag = writes.iter().filter_map(|(version, written)| {
@@ -146,6 +125,35 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         cores,
         caught_up_after,
     }
+}
+
+/// Returns the version and the time of each write.
+async fn write_probes(probe: &Client, stop: &CancellationToken) -> Vec<(i32, Instant)> {
+    let mut writes = Vec::new();
+    let mut ticks = interval(PROBE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let stat = probe.set_data(PROBE, b"x", None).await.expect("a write");
+        writes.push((stat.version, Instant::now()));
+    }
+    writes
+}
+
+async fn wait_for_complete_mirror(console: &Console, probe: &Client) {
+    // All created znodes are deleted again.
+    let znodes = zookeeper::walk(probe, ROOT).await.len();
+
+    let is_complete = async || match console.node(ROOT).await {
+        Some(node) if usize::try_from(node.stat.num_children) == Ok(znodes - 1) => Ok(()),
+        other => Err(other),
+    };
+
+    crate::eventually(
+        "the mirror is complete",
+        Duration::from_secs(60),
+        is_complete,
+    )
+    .await;
 }
 
 pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {

@@ -24,12 +24,42 @@ fn blocked_total(revision: &Revision, session: i64) -> u32 {
         .blocked_total
 }
 
-/// The edges as `(waiter, blocker, held, any)`.
-fn edges(graph: &WaitGraph) -> Vec<(i64, i64, bool, bool)> {
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Edge {
+    waiter: i64,
+    blocker: i64,
+    held: bool,
+    any: bool,
+}
+
+impl Edge {
+    fn to_holder(waiter: i64, blocker: i64) -> Self {
+        Self {
+            waiter,
+            blocker,
+            held: true,
+            any: false,
+        }
+    }
+
+    fn to_waiter(waiter: i64, blocker: i64) -> Self {
+        Self {
+            held: false,
+            ..Self::to_holder(waiter, blocker)
+        }
+    }
+}
+
+fn edges(graph: &WaitGraph) -> Vec<Edge> {
     let mut edges: Vec<_> = graph
         .edges
         .iter()
-        .map(|edge| (edge.waiter.0, edge.blocker.0, edge.held, edge.any))
+        .map(|edge| Edge {
+            waiter: edge.waiter.0,
+            blocker: edge.blocker.0,
+            held: edge.held,
+            any: edge.any,
+        })
         .collect();
     edges.sort_unstable();
     edges
@@ -58,7 +88,7 @@ fn kazoo_locks_without_identifiers_are_not_a_deadlock() {
     assert_eq!(deadlocks(&zk.revision()), []);
     assert_eq!(
         edges(&views::waits(&zk.revision())),
-        [(2, 1, true, false), (4, 3, true, false)]
+        [Edge::to_holder(2, 1), Edge::to_holder(4, 3)]
     );
 }
 
@@ -105,7 +135,7 @@ fn lowest_number_holds_not_lowest_uuid() {
     zk.create(&format!("/l/{}__lock__0000000001", hex(0x1)), 2, b"B");
 
     let graph = views::waits(&zk.revision());
-    assert_eq!(edges(&graph), [(2, 1, true, false)]);
+    assert_eq!(edges(&graph), [Edge::to_holder(2, 1)]);
     let root = &graph.sessions[0];
     assert_eq!(
         (root.identity.as_deref(), root.root, root.blocked_total),
@@ -175,7 +205,7 @@ fn two_readers_both_hold() {
     assert_eq!(lock_at(&revision, "/l").held_by, 2);
     assert_eq!(
         edges(&views::waits(&revision)),
-        [(3, 1, true, false), (3, 2, true, false)]
+        [Edge::to_holder(3, 1), Edge::to_holder(3, 2)]
     );
     assert_eq!(deadlocks(&revision), []);
 }
@@ -484,8 +514,8 @@ fn blocked_contenders_are_counted_transitively() {
 
     // A waiter has one edge, to its predecessor.
     assert!(
-        edges(&graph).contains(&(3, 2, false, false))
-            && !edges(&graph).contains(&(3, 1, true, false))
+        edges(&graph).contains(&Edge::to_waiter(3, 2))
+            && !edges(&graph).contains(&Edge::to_holder(3, 1))
     );
 }
 
