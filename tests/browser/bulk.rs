@@ -3,6 +3,7 @@
 use harness::browser::Browser;
 use harness::{Fixture, confirmation, zookeeper};
 use serde_json::json;
+use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -103,6 +104,13 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         .await;
 
     check_appearance(&browser, "letters").await;
+    replay_all_letters(&browser).await;
+
+    assert_items_are_back(&observer).await;
+    browser.close().await;
+}
+
+async fn replay_all_letters(browser: &Browser) {
     browser.click("mark-all").await;
     browser
         .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
@@ -120,9 +128,11 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser
         .wait_for_exact_text("[data-testid=bulk-done]", "3")
         .await;
+}
 
+async fn assert_items_are_back(observer: &Client) {
     let mut replayed = Vec::new();
-    for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
+    for name in zookeeper::wait_for_children(observer, ENTRIES, 4).await {
         let data = observer
             .get_data(&format!("{ENTRIES}/{name}"))
             .await
@@ -137,7 +147,6 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         ["good", "poison one", "poison three", "poison two"],
         "every item exists once"
     );
-    browser.close().await;
 }
 
 #[tokio::test]

@@ -177,11 +177,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let text = serde_json::to_string(&plan).unwrap();
     assert!(!text.contains(PASSWORD) && !text.contains(HASH), "{text}");
 
-    let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
-    assert_eq!(
-        console.plan_bulk(&lockout).await.unwrap_err().code,
-        RefusalCode::NotAllowed
-    );
+    assert_lockout_is_refused(console).await;
 
     // Another client replaces one ACL after the plan, and one at the last moment. The job is stopped in its first batch.
     let other_acl = [
@@ -201,13 +197,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
 
     console.wait_for_failpoint().await;
     client.set_acl(changed[1], &other_acl, None).await.unwrap();
-    let stopping = console
-        .post(
-            &format!("/clusters/{CLUSTER}/plans/{}/stop", plan.digest),
-            &json!({}),
-        )
-        .await;
-    assert_eq!(stopping.status, 200, "{}", stopping.text);
+    stop_job(console, &plan.digest).await;
 
     console.disarm_failpoint();
     let progress = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
@@ -256,7 +246,21 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         );
     }
 
-    let request = set_acls(console, "/app/tree", &acl).await;
+    replace_all_acls(console, &client, &acl).await;
+}
+
+async fn stop_job(console: &Console, digest: &str) {
+    let stopping = console
+        .post(
+            &format!("/clusters/{CLUSTER}/plans/{digest}/stop"),
+            &json!({}),
+        )
+        .await;
+    assert_eq!(stopping.status, 200, "{}", stopping.text);
+}
+
+async fn replace_all_acls(console: &Console, client: &Client, acl: &[AclEntry]) {
+    let request = set_acls(console, "/app/tree", acl).await;
     let complete = run_bulk(console, &request, "complete").await;
     assert_eq!(
         (complete.state, complete.done),
@@ -264,13 +268,21 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         "{:?}",
         complete.stop_reason
     );
-    assert_eq!(count_user_acls(&client, "/app/tree").await, 1_051);
+    assert_eq!(count_user_acls(client, "/app/tree").await, 1_051);
 
     let stale = console.plan_bulk(&request).await.unwrap_err();
     assert_eq!(
         stale.code,
         RefusalCode::Changed,
         "the ACL of the top znode has another version"
+    );
+}
+
+async fn assert_lockout_is_refused(console: &Console) {
+    let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
+    assert_eq!(
+        console.plan_bulk(&lockout).await.unwrap_err().code,
+        RefusalCode::NotAllowed
     );
 }
 

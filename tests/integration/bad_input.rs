@@ -20,154 +20,156 @@ async fn assert_unharmed(console: &Console) {
     console.assert_no_panic();
 }
 
+const INVALID_URLS: &[(&str, u16, RefusalCode)] = &[
+    ("/nowhere", 404, RefusalCode::NotFound),
+    ("/clusters/nobody/locks", 404, RefusalCode::UnknownCluster),
+    ("/clusters/nobody/stream", 404, RefusalCode::UnknownCluster),
+    (
+        "/clusters/test/children?path=app",
+        400,
+        RefusalCode::BadPath,
+    ),
+    ("/clusters/test/children?path=", 400, RefusalCode::BadPath),
+    (
+        "/clusters/test/children?path=/a/../b",
+        400,
+        RefusalCode::BadPath,
+    ),
+    (
+        "/clusters/test/children?path=/a//b",
+        400,
+        RefusalCode::BadPath,
+    ),
+    (
+        "/clusters/test/children?path=/a%00b",
+        400,
+        RefusalCode::BadPath,
+    ),
+    (
+        "/clusters/test/children?path=/%ff",
+        400,
+        RefusalCode::BadPath,
+    ),
+    ("/clusters/test/children", 400, RefusalCode::BadRequest),
+    (
+        "/clusters/test/children?path=/&limit=0",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/children?path=/&limit=-1",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/children?path=/&limit=99999999999999999999",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/children?path=/nowhere",
+        404,
+        RefusalCode::NoNode,
+    ),
+    (
+        "/clusters/test/node?path=/nowhere",
+        404,
+        RefusalCode::NoNode,
+    ),
+    (
+        "/clusters/test/node/data?path=/nowhere",
+        404,
+        RefusalCode::NoNode,
+    ),
+    (
+        "/clusters/test/export?path=/nowhere",
+        404,
+        RefusalCode::NoNode,
+    ),
+    ("/clusters/test/locks/at?path=/", 404, RefusalCode::NoLock),
+    ("/clusters/test/queues/at?path=/", 404, RefusalCode::NoQueue),
+    (
+        "/clusters/test/queues/items?path=/",
+        404,
+        RefusalCode::NoQueue,
+    ),
+    (
+        "/clusters/test/locks?sort=sideways",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/locks?unknown=1",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    ("/clusters/test/search", 400, RefusalCode::BadRequest),
+    (
+        "/clusters/test/search?q=x&after=x",
+        400,
+        RefusalCode::BadPath,
+    ),
+    (
+        "/clusters/test/events?after=never",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/history/contention?from=yesterday",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/history/contention?from=2026-01-02T00:00:00Z&to=2026-01-01T00:00:00Z",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/incidents?path=locks",
+        400,
+        RefusalCode::BadPath,
+    ),
+    ("/clusters/test/incidents/0", 404, RefusalCode::NotFound),
+    ("/clusters/test/incidents/first", 404, RefusalCode::NotFound),
+    (
+        "/clusters/test/locks?at=2001-01-31T12:00:00Z",
+        404,
+        RefusalCode::BeforeHistory,
+    ),
+    (
+        "/clusters/test/locks?at=9001-01-31T12:00:00Z",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/waits?at=yesterday",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/history/step?to=next",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    (
+        "/clusters/test/history/lock?path=/nowhere",
+        404,
+        RefusalCode::NoLock,
+    ),
+    (
+        "/clusters/test/history/lock?path=/&to=9001-01-31T12:00:00Z&from=9001-01-31T12:00:00Z",
+        400,
+        RefusalCode::BadRequest,
+    ),
+    ("/clusters/test/stream", 400, RefusalCode::BadRequest),
+];
+
 #[tokio::test]
 async fn invalid_urls_are_refused_with_codes() {
     let Fixture { console, .. } = FIXTURE.get().await;
     let long = format!("/clusters/test/node?path=/{}", "a".repeat(60_000));
 
-    for (path, status, code) in [
-        ("/nowhere", 404, RefusalCode::NotFound),
-        ("/clusters/nobody/locks", 404, RefusalCode::UnknownCluster),
-        ("/clusters/nobody/stream", 404, RefusalCode::UnknownCluster),
-        (
-            "/clusters/test/children?path=app",
-            400,
-            RefusalCode::BadPath,
-        ),
-        ("/clusters/test/children?path=", 400, RefusalCode::BadPath),
-        (
-            "/clusters/test/children?path=/a/../b",
-            400,
-            RefusalCode::BadPath,
-        ),
-        (
-            "/clusters/test/children?path=/a//b",
-            400,
-            RefusalCode::BadPath,
-        ),
-        (
-            "/clusters/test/children?path=/a%00b",
-            400,
-            RefusalCode::BadPath,
-        ),
-        (
-            "/clusters/test/children?path=/%ff",
-            400,
-            RefusalCode::BadPath,
-        ),
-        ("/clusters/test/children", 400, RefusalCode::BadRequest),
-        (
-            "/clusters/test/children?path=/&limit=0",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/children?path=/&limit=-1",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/children?path=/&limit=99999999999999999999",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/children?path=/nowhere",
-            404,
-            RefusalCode::NoNode,
-        ),
-        (
-            "/clusters/test/node?path=/nowhere",
-            404,
-            RefusalCode::NoNode,
-        ),
-        (
-            "/clusters/test/node/data?path=/nowhere",
-            404,
-            RefusalCode::NoNode,
-        ),
-        (
-            "/clusters/test/export?path=/nowhere",
-            404,
-            RefusalCode::NoNode,
-        ),
-        ("/clusters/test/locks/at?path=/", 404, RefusalCode::NoLock),
-        ("/clusters/test/queues/at?path=/", 404, RefusalCode::NoQueue),
-        (
-            "/clusters/test/queues/items?path=/",
-            404,
-            RefusalCode::NoQueue,
-        ),
-        (
-            "/clusters/test/locks?sort=sideways",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/locks?unknown=1",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        ("/clusters/test/search", 400, RefusalCode::BadRequest),
-        (
-            "/clusters/test/search?q=x&after=x",
-            400,
-            RefusalCode::BadPath,
-        ),
-        (
-            "/clusters/test/events?after=never",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/history/contention?from=yesterday",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/history/contention?from=2026-01-02T00:00:00Z&to=2026-01-01T00:00:00Z",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/incidents?path=locks",
-            400,
-            RefusalCode::BadPath,
-        ),
-        ("/clusters/test/incidents/0", 404, RefusalCode::NotFound),
-        ("/clusters/test/incidents/first", 404, RefusalCode::NotFound),
-        (
-            "/clusters/test/locks?at=2001-01-31T12:00:00Z",
-            404,
-            RefusalCode::BeforeHistory,
-        ),
-        (
-            "/clusters/test/locks?at=9001-01-31T12:00:00Z",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/waits?at=yesterday",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/history/step?to=next",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        (
-            "/clusters/test/history/lock?path=/nowhere",
-            404,
-            RefusalCode::NoLock,
-        ),
-        (
-            "/clusters/test/history/lock?path=/&to=9001-01-31T12:00:00Z&from=9001-01-31T12:00:00Z",
-            400,
-            RefusalCode::BadRequest,
-        ),
-        ("/clusters/test/stream", 400, RefusalCode::BadRequest),
-    ] {
+    for &(path, status, code) in INVALID_URLS {
         let reply = console.get(path).await;
         // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is invalid in a path.
         assert_eq!(

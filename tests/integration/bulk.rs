@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use harness::bulk::bulk_request;
 use harness::queue_fixture::{count_items, create_items};
-use harness::{Fixture, TIMEOUT, confirmation, eventually, zookeeper};
+use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
-use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::bulk::{
     BulkAction, BulkOutcome, BulkRequest, BulkState, SelectedItems, Selection,
 };
@@ -106,6 +106,10 @@ async fn bulk_skips_changed_items() {
         "every item exists once"
     );
 
+    replay_dead_letters(console, &client).await;
+}
+
+async fn replay_dead_letters(console: &Console, client: &Client) {
     eventually("each letter has its origin", TIMEOUT, async || {
         let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
         letters
@@ -125,7 +129,7 @@ async fn bulk_skips_changed_items() {
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!((finished.done, finished.state), (127, BulkState::Done));
     assert_eq!(
-        count_items(&client, &["/bulk/queue"])
+        count_items(client, &["/bulk/queue"])
             .await
             .values()
             .sum::<usize>(),

@@ -7,7 +7,7 @@ use harness::console::CLUSTER;
 use harness::queue_fixture::create_items;
 use harness::stream::StreamClient;
 use harness::user::hex_sha256;
-use harness::{TIMEOUT, confirmation, eventually, zookeeper};
+use harness::{ApiClient, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::UserBody;
 use zooscope_protocol::bulk::BulkState;
@@ -181,27 +181,7 @@ async fn new_deny_rule_applies_to_open_streams() {
     let top = View::Children(ChildRange::first(path("/"), 100));
     let top = stream.subscribe(top).await;
 
-    // Runs until the task is aborted.
-    let load = tokio::spawn({
-        let connect = connect.clone();
-        async move {
-            let writers = (0..4).map(|_| async {
-                let client = zookeeper::client(&connect).await;
-                let lanes = (0..16).map(|lane| {
-                    let client = client.clone();
-                    async move {
-                        for number in 0_u64.. {
-                            let znode =
-                                format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
-                            client.set_data(&znode, b"canary", None).await.ok();
-                        }
-                    }
-                });
-                join_all(lanes).await;
-            });
-            join_all(writers).await;
-        }
-    });
+    let load = tokio::spawn(write_canaries(connect));
 
     let newest = async || {
         bob.get_json::<Value>(&format!("/clusters/{CLUSTER}/events?limit=1"))
@@ -270,6 +250,30 @@ async fn new_deny_rule_applies_to_open_streams() {
     }
 
     assert!(newest().await.as_u64().unwrap() > before, "events continue");
+    assert_routes_hide_canaries(&vic).await;
+
+    load.abort();
+}
+
+/// Runs until the task is aborted.
+async fn write_canaries(connect: String) {
+    let writers = (0..4).map(|_| async {
+        let client = zookeeper::client(&connect).await;
+        let lanes = (0..16).map(|lane| {
+            let client = client.clone();
+            async move {
+                for number in 0_u64.. {
+                    let znode = format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
+                    client.set_data(&znode, b"canary", None).await.ok();
+                }
+            }
+        });
+        join_all(lanes).await;
+    });
+    join_all(writers).await;
+}
+
+async fn assert_routes_hide_canaries(vic: &ApiClient) {
     for url in [
         "events?limit=1000",
         "children?path=/",
@@ -285,6 +289,4 @@ async fn new_deny_rule_applies_to_open_streams() {
             reply.text
         );
     }
-
-    load.abort();
 }

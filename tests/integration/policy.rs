@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::{child_names, create_items, dead_letter_action};
-use harness::{ApiClient, ObjectState, Peer, confirmation, zookeeper};
+use harness::{ApiClient, Console, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
@@ -86,29 +86,7 @@ async fn policy_rules_restrict_actions_by_path() {
         (&ann, &fixed, false),
         (&bob, &fixed, false),
     ] {
-        let planned = user.plan(action).await;
-        let refused = planned.as_ref().err().map(|problem| problem.code);
-        assert_eq!(
-            refused,
-            (!allowed).then_some(RefusalCode::Forbidden),
-            "{action:?}"
-        );
-
-        let path = action.path().unwrap().to_string();
-        let permissions: PermissionsBody = user
-            .get_json(&format!("/clusters/test/may?path={path}"))
-            .await;
-        let release = permissions
-            .permissions
-            .iter()
-            .find(|permission| permission.permission == Permission::Release)
-            .unwrap();
-
-        assert_eq!(
-            (release.allowed, release.denial_reason.is_none()),
-            (allowed, allowed),
-            "{path}"
-        );
+        assert_release_permission(user, action, allowed).await;
     }
 
     // A plan belongs to the user who reviewed it.
@@ -180,6 +158,37 @@ async fn policy_rules_restrict_actions_by_path() {
     assert_eq!(own_log.items[0].path, fixed.path().map(ToString::to_string));
     assert!(own_log.items[0].detail.is_some());
 
+    assert_failed_login_is_logged(console, &bob).await;
+    assert_rate_limit_is_per_user(console, &kazoo, &ann, &bob).await;
+}
+
+async fn assert_release_permission(user: &ApiClient, action: &Action, allowed: bool) {
+    let planned = user.plan(action).await;
+    let refused = planned.as_ref().err().map(|problem| problem.code);
+    assert_eq!(
+        refused,
+        (!allowed).then_some(RefusalCode::Forbidden),
+        "{action:?}"
+    );
+
+    let path = action.path().unwrap().to_string();
+    let permissions: PermissionsBody = user
+        .get_json(&format!("/clusters/test/may?path={path}"))
+        .await;
+    let release = permissions
+        .permissions
+        .iter()
+        .find(|permission| permission.permission == Permission::Release)
+        .unwrap();
+
+    assert_eq!(
+        (release.allowed, release.denial_reason.is_none()),
+        (allowed, allowed),
+        "{path}"
+    );
+}
+
+async fn assert_failed_login_is_logged(console: &Console, bob: &ApiClient) {
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
     assert_eq!(console.post("/login", &wrong).await.status, 401);
     let logins = bob
@@ -191,9 +200,16 @@ async fn policy_rules_restrict_actions_by_path() {
         !logins.to_string().contains("secret"),
         "no input is logged: {logins}"
     );
+}
 
-    let first = hold_lock(&kazoo, &bob, "/slow/one").await;
-    let second = hold_lock(&kazoo, &bob, "/slow/two").await;
+async fn assert_rate_limit_is_per_user(
+    console: &Console,
+    kazoo: &Peer,
+    ann: &ApiClient,
+    bob: &ApiClient,
+) {
+    let first = hold_lock(kazoo, bob, "/slow/one").await;
+    let second = hold_lock(kazoo, bob, "/slow/two").await;
     ann.execute_action(&first).await;
 
     let plan = ann.plan(&second).await.unwrap();
@@ -279,28 +295,7 @@ async fn approved_action_is_executed_once() {
     assert_eq!(statuses, [200, 409], "{} {}", first.text, second.text);
 
     // The approval is valid for this reason and user only.
-    let reason = ExecuteRequest {
-        reason: "something else".into(),
-        idempotency_key: "two-2".into(),
-        ..body.clone()
-    };
-    assert_eq!(ann.post_execution(&plan.digest, &reason).await.status, 202);
-
-    let by_bob = ExecuteRequest {
-        idempotency_key: "two-3".into(),
-        ..body.clone()
-    };
-    assert_eq!(
-        bob.post_execution(&plan.digest, &by_bob).await.status,
-        404,
-        "he has not reviewed a plan"
-    );
-    assert_eq!(bob.plan(&action).await.unwrap().digest, plan.digest);
-    assert_eq!(
-        bob.post_execution(&plan.digest, &by_bob).await.status,
-        202,
-        "administrators need an approval too"
-    );
+    assert_approval_is_bound(&ann, &bob, &action, &plan, &body).await;
 
     let reply = ann.post_execution(&plan.digest, &body).await;
     let executed: ExecutionResult = reply.json();
@@ -329,6 +324,41 @@ async fn approved_action_is_executed_once() {
     let repeated = ann.post_execution(&plan.digest, &again).await;
     assert_ne!(repeated.status, 200, "{}", repeated.text);
 
+    assert_approval_is_logged(&bob).await;
+}
+
+async fn assert_approval_is_bound(
+    ann: &ApiClient,
+    bob: &ApiClient,
+    action: &Action,
+    plan: &Plan,
+    body: &ExecuteRequest,
+) {
+    let reason = ExecuteRequest {
+        reason: "something else".into(),
+        idempotency_key: "two-2".into(),
+        ..body.clone()
+    };
+    assert_eq!(ann.post_execution(&plan.digest, &reason).await.status, 202);
+
+    let by_bob = ExecuteRequest {
+        idempotency_key: "two-3".into(),
+        ..body.clone()
+    };
+    assert_eq!(
+        bob.post_execution(&plan.digest, &by_bob).await.status,
+        404,
+        "he has not reviewed a plan"
+    );
+    assert_eq!(bob.plan(action).await.unwrap().digest, plan.digest);
+    assert_eq!(
+        bob.post_execution(&plan.digest, &by_bob).await.status,
+        202,
+        "administrators need an approval too"
+    );
+}
+
+async fn assert_approval_is_logged(bob: &ApiClient) {
     let audit: Value = bob.get_json("/audit?limit=100").await;
     let text = audit.to_string();
     assert!(

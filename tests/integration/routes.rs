@@ -29,6 +29,46 @@ enum RequiredAccess {
     Role(Role),
 }
 
+const VIEWER_GET_ROUTES: &[&str] = &[
+    "/api/v1/clusters",
+    "/api/v1/clusters/{cluster}/locks",
+    "/api/v1/clusters/{cluster}/locks/at",
+    "/api/v1/clusters/{cluster}/queues",
+    "/api/v1/clusters/{cluster}/queues/at",
+    "/api/v1/clusters/{cluster}/queues/items",
+    "/api/v1/clusters/{cluster}/deadlocks",
+    "/api/v1/clusters/{cluster}/sessions",
+    "/api/v1/clusters/{cluster}/sessions/at",
+    "/api/v1/clusters/{cluster}/sources",
+    "/api/v1/clusters/{cluster}/waits",
+    "/api/v1/clusters/{cluster}/findings",
+    "/api/v1/clusters/{cluster}/history/contention",
+    "/api/v1/clusters/{cluster}/incidents",
+    "/api/v1/clusters/{cluster}/incidents/{id}",
+    "/api/v1/clusters/{cluster}/node",
+    "/api/v1/clusters/{cluster}/node/data",
+    "/api/v1/clusters/{cluster}/node/values",
+    "/api/v1/clusters/{cluster}/children",
+    "/api/v1/clusters/{cluster}/export",
+    "/api/v1/clusters/{cluster}/search",
+    "/api/v1/clusters/{cluster}/events",
+    "/api/v1/clusters/{cluster}/history",
+    "/api/v1/clusters/{cluster}/history/step",
+    "/api/v1/clusters/{cluster}/history/lock",
+    "/api/v1/clusters/{cluster}/stream",
+    "/api/v1/clusters/{cluster}/may",
+    "/api/v1/clusters/{cluster}/plans",
+    "/api/v1/clusters/{cluster}/plans/{id}",
+    "/api/v1/recipes",
+    "/api/v1/audit",
+    "/api/v1/audit/export",
+    "/api/v1/audit/{id}",
+    "/api/v1/session",
+    "/api/v1/sign-ins",
+    "/api/v1/openapi.json",
+    "/metrics",
+];
+
 /// The required role and a valid body of each route.
 fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Value)> {
     use RequiredAccess::Public;
@@ -39,46 +79,8 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     let decision = json!({"digest": "x", "reason": ""});
     let [viewer, operator, admin] =
         [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
-    let viewer_get = |path: &'static str| (("GET", path), (viewer, Value::Null));
 
-    BTreeMap::from([
-        viewer_get("/api/v1/clusters"),
-        viewer_get("/api/v1/clusters/{cluster}/locks"),
-        viewer_get("/api/v1/clusters/{cluster}/locks/at"),
-        viewer_get("/api/v1/clusters/{cluster}/queues"),
-        viewer_get("/api/v1/clusters/{cluster}/queues/at"),
-        viewer_get("/api/v1/clusters/{cluster}/queues/items"),
-        viewer_get("/api/v1/clusters/{cluster}/deadlocks"),
-        viewer_get("/api/v1/clusters/{cluster}/sessions"),
-        viewer_get("/api/v1/clusters/{cluster}/sessions/at"),
-        viewer_get("/api/v1/clusters/{cluster}/sources"),
-        viewer_get("/api/v1/clusters/{cluster}/waits"),
-        viewer_get("/api/v1/clusters/{cluster}/findings"),
-        viewer_get("/api/v1/clusters/{cluster}/history/contention"),
-        viewer_get("/api/v1/clusters/{cluster}/incidents"),
-        viewer_get("/api/v1/clusters/{cluster}/incidents/{id}"),
-        viewer_get("/api/v1/clusters/{cluster}/node"),
-        viewer_get("/api/v1/clusters/{cluster}/node/data"),
-        viewer_get("/api/v1/clusters/{cluster}/node/values"),
-        viewer_get("/api/v1/clusters/{cluster}/children"),
-        viewer_get("/api/v1/clusters/{cluster}/export"),
-        viewer_get("/api/v1/clusters/{cluster}/search"),
-        viewer_get("/api/v1/clusters/{cluster}/events"),
-        viewer_get("/api/v1/clusters/{cluster}/history"),
-        viewer_get("/api/v1/clusters/{cluster}/history/step"),
-        viewer_get("/api/v1/clusters/{cluster}/history/lock"),
-        viewer_get("/api/v1/clusters/{cluster}/stream"),
-        viewer_get("/api/v1/clusters/{cluster}/may"),
-        viewer_get("/api/v1/clusters/{cluster}/plans"),
-        viewer_get("/api/v1/clusters/{cluster}/plans/{id}"),
-        viewer_get("/api/v1/recipes"),
-        viewer_get("/api/v1/audit"),
-        viewer_get("/api/v1/audit/export"),
-        viewer_get("/api/v1/audit/{id}"),
-        viewer_get("/api/v1/session"),
-        viewer_get("/api/v1/sign-ins"),
-        viewer_get("/api/v1/openapi.json"),
-        viewer_get("/metrics"),
+    let mut table = BTreeMap::from([
         (
             ("POST", "/api/v1/clusters/{cluster}/plans"),
             (operator, target),
@@ -137,7 +139,13 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         (("POST", "/oidc/backchannel"), (Public, json!({}))),
         (("GET", "/healthz"), (Public, Value::Null)),
         (("GET", "/readyz"), (Public, Value::Null)),
-    ])
+    ]);
+
+    for path in VIEWER_GET_ROUTES {
+        table.insert(("GET", *path), (viewer, Value::Null));
+    }
+
+    table
 }
 
 /// Fills in the placeholders.

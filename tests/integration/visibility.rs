@@ -3,10 +3,11 @@
 use harness::console::CLUSTER;
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::{create_items, dead_letter_action};
+use harness::stream::StreamClient;
 use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential};
-use harness::{ApiClient, TIMEOUT, eventually, zookeeper};
+use harness::{ApiClient, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
-use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::AuditAction;
 use zooscope_protocol::bulk::BulkState;
@@ -39,6 +40,41 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let console = &fixture.console;
     let client = fixture.client().await;
 
+    create_locks_and_queues(&kazoo).await;
+
+    zookeeper::put(&client, "/masked/data", b"canary data").await;
+    let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
+    wait_until_mirrored(&bob).await;
+
+    assert_routes_leak_nothing(&vic, &bob, &kazoo).await;
+    assert_hidden_paths_look_missing(&vic).await;
+    assert_counts_and_data_are_redacted(&vic, &bob).await;
+
+    let mut viewer = vic.stream(Codec::Json).await;
+    let mut admin = bob.stream(Codec::Json).await;
+    assert_views_leak_nothing(&mut viewer, &mut admin).await;
+    assert_session_order_leaks_nothing(&mut viewer, &kazoo).await;
+    assert_hidden_views_look_empty(&mut viewer).await;
+    assert_later_znodes_are_filtered(&mut viewer, &vic, &client).await;
+
+    let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
+    let ann = console.sign_in("ann").await;
+    assert_ne!(
+        ann.post("/clusters/test/plans", &target).await.status,
+        403,
+        "operators see the lock"
+    );
+
+    assert_eq!(
+        vic.post("/clusters/test/plans", &target)
+            .await
+            .problem()
+            .code,
+        RefusalCode::Forbidden
+    );
+}
+
+async fn create_locks_and_queues(kazoo: &Peer) {
     for (name, path) in [
         ("canary-1", "/hidden/lock"),
         ("canary-2", "/masked/lock"),
@@ -65,9 +101,9 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         kazoo.create(name, &queue, "Queue", path, json!({})).await;
         kazoo.put(&queue, name).await;
     }
+}
 
-    zookeeper::put(&client, "/masked/data", b"canary data").await;
-    let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
+async fn wait_until_mirrored(bob: &ApiClient) {
     eventually("everything is mirrored", TIMEOUT, async || {
         let locks: Value = bob.get_json("/clusters/test/locks").await;
         let queues: Value = bob.get_json("/clusters/test/queues").await;
@@ -88,7 +124,9 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         }
     })
     .await;
+}
 
+async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Peer) {
     let urls = [
         "/clusters",
         "/clusters/test/locks",
@@ -145,7 +183,9 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         response.text
     );
     assert!(find_leak(&bob.get(&url).await.text).is_some());
+}
 
+async fn assert_hidden_paths_look_missing(vic: &ApiClient) {
     for url in [
         "/clusters/test/node?path=/hidden",
         "/clusters/test/node?path=/hidden/lock",
@@ -157,10 +197,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/clusters/test/queues/items?path=/hidden/queue",
     ] {
         // The replies are the same as for a path that doesn't exist.
-        let (hidden, nowhere) = (
-            vic.get(url).await,
-            vic.get(&url.replace("hidden", "nowhere")).await,
-        );
+        let hidden = vic.get(url).await;
+        let nowhere = vic.get(&url.replace("hidden", "nowhere")).await;
         assert_eq!(hidden.status, 404, "{url}");
 
         assert_eq!(
@@ -169,22 +207,24 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             "{url}"
         );
     }
+}
 
+async fn assert_counts_and_data_are_redacted(vic: &ApiClient, bob: &ApiClient) {
     let count =
         async |user: &ApiClient, url: &str| user.get_json::<Value>(url).await["total"].clone();
-    assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
-    assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
+    assert_eq!(count(vic, "/clusters/test/locks").await, 2);
+    assert_eq!(count(vic, "/clusters/test/queues").await, 2);
 
     // Masked data cannot be searched.
     let search = "/clusters/test/locks?q=canary";
     assert_eq!(
-        (count(&bob, search).await, count(&vic, search).await),
+        (count(bob, search).await, count(vic, search).await),
         (json!(2), json!(0))
     );
 
     let children = "/clusters/test/children?path=/";
-    let all = count(&bob, children).await.as_u64().unwrap();
-    let visible_count = count(&vic, children).await.as_u64().unwrap();
+    let all = count(bob, children).await.as_u64().unwrap();
+    let visible_count = count(vic, children).await.as_u64().unwrap();
     assert_eq!(all, visible_count + 1);
 
     let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
@@ -200,9 +240,11 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             .await;
         assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{url}");
     }
+}
 
+fn views_of_secrets() -> [View; 16] {
     let path = |path: &str| ZnodePath::parse(path).unwrap();
-    let views = [
+    [
         View::Overview,
         View::Locks {
             query: String::new(),
@@ -255,28 +297,28 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
             path: None,
             limit: 1_000,
         },
-    ];
+    ]
+}
 
-    let mut viewer = vic.stream(Codec::Json).await;
-    let mut admin = bob.stream(Codec::Json).await;
+async fn assert_views_leak_nothing(viewer: &mut StreamClient, admin: &mut StreamClient) {
     let mut leaks_to_admin = 0;
-    for view in views {
+    for view in views_of_secrets() {
         let viewer_id = viewer.load(view.clone()).await;
         let admin_id = admin.load(view.clone()).await;
-        let text = |stream: &harness::stream::StreamClient, id| {
-            serde_json::to_string(stream.content(id).unwrap()).unwrap()
-        };
-        let shown = text(&viewer, viewer_id);
+        let text =
+            |stream: &StreamClient, id| serde_json::to_string(stream.content(id).unwrap()).unwrap();
+        let shown = text(viewer, viewer_id);
         assert_eq!(find_leak(&shown), None, "{view:?}: {shown}");
-        leaks_to_admin += usize::from(find_leak(&text(&admin, admin_id)).is_some());
+        leaks_to_admin += usize::from(find_leak(&text(admin, admin_id)).is_some());
     }
 
     assert!(
         leaks_to_admin >= 8,
         "administrators see it: {leaks_to_admin}"
     );
+}
 
-    // The order of sessions does not reveal hidden waits either.
+async fn assert_session_order_leaks_nothing(viewer: &mut StreamClient, kazoo: &Peer) {
     let waiter = kazoo
         .report()
         .await
@@ -306,8 +348,11 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "{:?}",
         list.rows
     );
+}
 
-    // On the stream, too, hidden paths look like missing ones.
+async fn assert_hidden_views_look_empty(viewer: &mut StreamClient) {
+    let path = |path: &str| ZnodePath::parse(path).unwrap();
+
     let views_of = |path: ZnodePath| {
         [
             View::Lock { path: path.clone() },
@@ -341,9 +386,17 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let id = viewer.subscribe(search).await;
     let is_empty = |content: &Content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty());
     viewer.wait_for(id, "there are no results", is_empty).await;
+}
 
-    zookeeper::put(&client, "/hidden/later", b"canary").await;
-    zookeeper::put(&client, "/open/later", b"plain").await;
+async fn assert_later_znodes_are_filtered(
+    viewer: &mut StreamClient,
+    vic: &ApiClient,
+    client: &Client,
+) {
+    let path = |path: &str| ZnodePath::parse(path).unwrap();
+
+    zookeeper::put(client, "/hidden/later", b"canary").await;
+    zookeeper::put(client, "/open/later", b"plain").await;
     let id = viewer
         .subscribe(View::Children(ChildRange::first(path("/open"), 100)))
         .await;
@@ -358,22 +411,6 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         events.text.contains("/open/later") && find_leak(&events.text).is_none(),
         "{}",
         events.text
-    );
-
-    let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
-    let ann = console.sign_in("ann").await;
-    assert_ne!(
-        ann.post("/clusters/test/plans", &target).await.status,
-        403,
-        "operators see the lock"
-    );
-
-    assert_eq!(
-        vic.post("/clusters/test/plans", &target)
-            .await
-            .problem()
-            .code,
-        RefusalCode::Forbidden
     );
 }
 
