@@ -84,11 +84,13 @@ impl Cookies {
     }
 
     pub fn session_name(&self) -> String {
-        let prefix = match (self.secure, self.base_path.is_empty()) {
-            (false, _) => "",
-            (true, true) => "__Host-",
+        let prefix = if !self.secure {
+            ""
+        } else if self.base_path.is_empty() {
+            "__Host-"
+        } else {
             // Browsers accept `__Host-` only for the path `/`.
-            (true, false) => "__Secure-",
+            "__Secure-"
         };
         format!("{prefix}zooscope-{}", self.console_id)
     }

@@ -100,7 +100,7 @@ impl Phc {
         let Ok(hash) = PasswordHash::new(&self.text) else {
             return false;
         };
-        let (Some(salt), Some(expected)) = (&hash.salt, &hash.hash) else {
+        let Some((salt, expected)) = hash.salt.as_ref().zip(hash.hash.as_ref()) else {
             return false;
         };
         let Ok(params) = Params::try_from(&hash) else {
