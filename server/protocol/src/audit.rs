@@ -60,7 +60,7 @@ pub struct AuditEntry {
     pub job: Option<String>,
     /// Only in the phase `outcome`.
     pub outcome: Option<AuditOutcome>,
-    /// What happened, such as why it was refused.
+    /// More information, such as the reason for a refusal.
     pub detail: Option<Statement<AuditDetail>>,
     /// The znode that was created.
     pub created: Option<String>,

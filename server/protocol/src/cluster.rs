@@ -24,7 +24,7 @@ pub struct ClusterInfo {
     pub expected: u64,
     /// The revision from which this was read.
     pub revision: RevisionId,
-    /// Since when it has this status.
+    /// When its status last changed.
     pub since: Timestamp,
     /// The last problem and what to do, as a sentence.
     pub error: Option<String>,

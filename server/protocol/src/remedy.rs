@@ -58,7 +58,7 @@ pub enum RemedyKind {
 
 fact!(
     #[code(AdviceCode)]
-    /// What a remedy does, or why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
+    /// Describes a remedy, or explains why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
     pub enum Advice {
         AskToRelease {
             warnings: Vec<Warning>,

@@ -15,7 +15,7 @@ pub(crate) struct ReleaseRule {
     pub(crate) waiter_deleted: &'static str,
 }
 
-/// What a release means for the client that held the lock.
+/// The consequence of a release for the old holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OldHolder {
     NotTold,

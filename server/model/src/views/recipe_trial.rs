@@ -39,6 +39,9 @@ impl Redact for DeclarationError {
 
 /// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
 /// configuration.
+///
+/// # Errors
+/// Those of [`Declarations::with`].
 pub fn trial(
     revision: &Revision,
     declared: DeclaredRecipe,

@@ -103,7 +103,7 @@ pub enum Step {
     Rename {
         /// The old znode.
         from: ZnodePath,
-        /// The new one.
+        /// The new path.
         path: ZnodePath,
     },
     /// Check the data version.

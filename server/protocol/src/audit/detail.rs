@@ -5,7 +5,7 @@ use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 
 fact!(
     #[code(AuditDetailCode)]
-    /// What happened, in addition to the kind and the outcome of an entry.
+    /// Information in addition to the kind and the outcome of an entry.
     pub enum AuditDetail {
         ApprovedBy {
             user: Verbatim,

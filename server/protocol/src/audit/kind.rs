@@ -5,7 +5,7 @@ use strum::{Display, EnumIter, EnumString, IntoStaticStr};
 
 use crate::ActionKind;
 
-/// What an audit entry is about: the `type` of an action, or an event of the console.
+/// The subject of an audit entry: the `type` of an action, or an event of the console.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[derive(Display, EnumIter, EnumString, IntoStaticStr)]

@@ -18,7 +18,7 @@ pub struct Confirmation {
 
 fact!(
     #[code(PromptCode)]
-    /// What the operator must type.
+    /// The text that the operator must type.
     #[derive(Copy)]
     pub enum Prompt {
         LockName,

@@ -31,7 +31,7 @@ fact!(
             at: Option<NamedLock>,
             count: u32,
         },
-        /// What happens if the old holder releases later. `description` is from the recipe.
+        /// The consequence of a late release by the old holder. `description` is from the recipe.
         OldRelease {
             at: Option<NamedLock>,
             description: Verbatim,
@@ -178,7 +178,7 @@ fact!(
 );
 
 fact!(
-    /// What the audit log saves for an undo.
+    /// The state that the audit log saves for an undo.
     #[derive(Copy)]
     pub enum SavedContent {
         Item,
@@ -199,7 +199,7 @@ fact!(
 );
 
 fact!(
-    /// What a bulk job counts.
+    /// The unit of a bulk job's count.
     #[derive(Copy)]
     pub enum JobUnit {
         Items,
@@ -209,7 +209,7 @@ fact!(
 );
 
 impl Effect {
-    /// What a bulk job does to its items.
+    /// The action that a bulk job applies to its items.
     pub fn of_job(action: &BulkAction) -> Self {
         match action {
             BulkAction::Requeue { .. } => Self::ItemsRequeued,

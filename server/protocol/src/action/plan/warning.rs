@@ -188,7 +188,7 @@ fact!(
 );
 
 fact!(
-    /// What clients use a directory for. Semaphores and elections are locks.
+    /// The purpose of a directory. Semaphores and elections are locks.
     #[derive(Copy)]
     pub enum DirectoryKind {
         Lock,
