@@ -14,6 +14,7 @@ use zooscope_protocol::{Outcome, Refusal};
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
 use super::state::{Event, Report, Request, State, transition};
 use crate::clock;
+use crate::secret::random_id;
 
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
@@ -237,7 +238,14 @@ impl Operations {
     fn apply(&mut self, id: &str, event: Event) -> Result<Arc<Operation>, Refusal> {
         let entry = self.by_id.get(id).ok_or(OperationRefusal::PlanMissing)?;
         let mut operation = Operation::clone(&entry.operation);
+        let had_request = operation.state.request().is_some();
         operation.state = transition(&operation.state, event)?;
+
+        // A decision names a request by its ID, so a later request with another reason must not have the same.
+        if had_request && operation.state == State::Planned {
+            self.remove(id);
+            operation.id = random_id();
+        }
 
         match (&operation.state, &operation.plan) {
             (State::AwaitingApproval(_), _) => {

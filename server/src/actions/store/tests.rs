@@ -240,6 +240,26 @@ fn rejection_is_reported_once() {
 }
 
 #[test]
+fn later_request_never_has_the_id_of_an_earlier_one() {
+    for store in both_kinds() {
+        let rejected = ask(&store, "1").unwrap();
+        decide(&store, "1", Verdict::Reject);
+        assert_eq!(refusal(&store, "1", "k"), RefusalCode::Rejected);
+
+        assert!(store.matching(|known| known.id == rejected).is_empty());
+        assert_ne!(ask(&store, "1").unwrap(), rejected);
+    }
+
+    // The start has used up the approval, but the action has no result.
+    let store = store_with(action("1"));
+    let used = ask(&store, "1").unwrap();
+    decide(&store, "1", Verdict::Approve);
+    drop(started(&store, "1", "k"));
+
+    assert_ne!(ask(&store, "1").unwrap(), used);
+}
+
+#[test]
 fn plans_and_requests_expire_but_started_operations_stay() {
     let store = store_with(action("action"));
     add(&store, job_of("job", 1));
