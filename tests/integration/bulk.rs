@@ -202,6 +202,10 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         (BulkState::Stopped, 150, 249)
     );
 
+    let stops: serde_json::Value = console.get_json("/audit?kind=bulk").await;
+    let detail = stops["items"][0]["detail"].to_string();
+    assert!(detail.contains("of the cluster test"), "{stops}");
+
     assert_eq!(
         count_items(&client, &["/stop/queue"]).await.len(),
         400,

@@ -96,6 +96,7 @@ impl ActionContext {
         // The job stops even if this cannot be recorded.
         let detail = AuditDetail::JobStopped {
             job: Verbatim::new(&job.digest),
+            cluster: Verbatim::new(self.name()),
             scope: (&job.scope).into(),
         };
         self.app

@@ -63,6 +63,7 @@ fact!(
         },
         JobStopped {
             job: Verbatim,
+            cluster: Verbatim,
             scope: FactPath,
         },
         Frozen {

@@ -65,9 +65,16 @@ impl Wording for AuditDetail {
                 requested_by,
                 reason,
             } => decision("reject", digest, requested_by, reason),
-            Self::JobStopped { job, scope } => {
-                format!("stop the bulk job {} in `{}`", job.text(), scope.text())
-            }
+            Self::JobStopped {
+                job,
+                cluster,
+                scope,
+            } => format!(
+                "stop the bulk job {} in `{}` of the cluster {}",
+                job.text(),
+                scope.text(),
+                cluster.text()
+            ),
             Self::Frozen { reason } => format!("freeze all actions: {}", reason.text()),
             Self::Unfrozen { reason } => format!("unfreeze all actions: {}", reason.text()),
             Self::Muted {

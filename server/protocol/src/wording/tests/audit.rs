@@ -49,6 +49,7 @@ fn actions() -> Vec<AuditDetail> {
         },
         JobStopped {
             job: text("5f0c"),
+            cluster: text("prod"),
             scope: path("jobs"),
         },
     ]
