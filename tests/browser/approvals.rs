@@ -264,6 +264,14 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
 
     eve.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "120")
         .await;
+    for browser in [&bob, &eve] {
+        browser
+            .wait_for_count("[data-testid=bulk-selection] li", 100)
+            .await;
+        browser
+            .wait_for_text("[data-testid=bulk-selection]", "/two/queue/")
+            .await;
+    }
     check_appearance(&eve, "approvals-job").await;
 
     // The request outlives its dialog.

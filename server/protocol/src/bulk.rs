@@ -128,6 +128,8 @@ pub struct BulkPlan {
     pub count: u32,
     /// The number of transactions.
     pub batches: u32,
+    /// The first hundred items, in the order of their processing. Empty for `restore`, which selects transactions.
+    pub selected: Vec<ZnodePath>,
     /// The first thousand items that are left out.
     pub refused: Vec<ExcludedZnode>,
     /// The number of items that are left out.

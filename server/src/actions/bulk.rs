@@ -162,6 +162,8 @@ pub(super) mod tests {
             bytes: 0,
         };
 
+        let items: Vec<_> = paths.clone().map(item).collect();
+
         BulkJob {
             plan: BulkPlan {
                 digest: digest.into(),
@@ -169,6 +171,7 @@ pub(super) mod tests {
                 scope: ZnodePath::parse("/q").unwrap(),
                 count: to_u32(paths.len()),
                 batches: 1,
+                selected: planning::first_paths(&items),
                 refused: Vec::new(),
                 refused_count: 0,
                 warnings: Vec::new(),
@@ -176,7 +179,7 @@ pub(super) mod tests {
                 confirm: Confirmation::by_count(Prompt::ItemCount, paths.len()),
             },
             batching: Batching::Items,
-            items: paths.clone().map(item).collect(),
+            items,
             affected_paths: paths.collect(),
             requirements: Requirements::default(),
         }
@@ -185,5 +188,14 @@ pub(super) mod tests {
     pub(in crate::actions) fn hiding(pattern: &str) -> Visibility {
         let rule = format!("[[policy]]\npath = '{pattern}'\ndeny = {{ viewer = ['view'] }}");
         crate::config::policy::tests::policy(&rule).visibility(Role::Viewer, "c")
+    }
+
+    #[test]
+    fn plan_lists_the_first_items_that_the_reader_may_see() {
+        let small = job("1", &["/q/a", "/q/b"]).redacted_plan(&hiding("/q/a"));
+        assert_eq!(small.selected, [ZnodePath::parse("/q/b").unwrap()]);
+
+        let large = job("2", &["/q/a"; 101]).redacted_plan(&Visibility::default());
+        assert_eq!((large.selected.len(), large.count), (100, 101));
     }
 }

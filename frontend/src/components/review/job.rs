@@ -7,7 +7,7 @@ use zooscope_protocol::bulk::{
     SelectedJob, Selection,
 };
 use zooscope_protocol::operation::{Operation, OperationPlan};
-use zooscope_protocol::{AclEntry, ActionKind, View};
+use zooscope_protocol::{AclEntry, ActionKind, View, ZnodePath};
 
 use super::{Content, Dialog};
 use crate::components::{
@@ -66,6 +66,7 @@ pub(crate) fn job_plan(plan: &BulkPlan) -> AnyView {
             <dd class="num">{format_number(plan.batches.into())}</dd>
             {new_acl(&plan.action)}
         </dl>
+        {(!plan.selected.is_empty()).then(|| selected_items(plan))}
         {(plan.refused_count > 0).then(|| skipped_items(plan))}
         {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings)}
@@ -84,6 +85,22 @@ fn new_acl(action: &BulkAction) -> Option<AnyView> {
         view! { <p>{format!("{grantee} · {}", text::permissions(entry.permissions))}</p> }
     };
     Some(view! { <dt>"New ACL"</dt><dd>{acl.iter().map(entry).collect_view()}</dd> }.into_any())
+}
+
+fn selected_items(plan: &BulkPlan) -> AnyView {
+    let item = |path: &ZnodePath| {
+        view! { <li class="mono">{escape_invisible(path.as_str())}</li> }
+    };
+    let more = plan.count.saturating_sub(plan.selected.len() as u32);
+
+    view! {
+        <details class="left-out selection" open=true data-testid="bulk-selection">
+            <summary>"Selected " <span class="num">{format_number(plan.count.into())}</span></summary>
+            <ul tabindex="0">{plan.selected.iter().map(item).collect_view()}</ul>
+            {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}
+        </details>
+    }
+    .into_any()
 }
 
 fn skipped_items(plan: &BulkPlan) -> AnyView {

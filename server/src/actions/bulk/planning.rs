@@ -31,6 +31,8 @@ use crate::secret::sha256_hex;
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 
+const MAX_SELECTED_LISTED: usize = 100;
+
 /// The input from which a job and its plan are made.
 struct JobDraft {
     action: BulkAction,
@@ -373,6 +375,7 @@ impl ActionContext {
             action,
             scope: draft.scope,
             count,
+            selected: first_paths(&items),
             refused,
             refused_count,
             warnings: draft.warnings,
@@ -430,6 +433,11 @@ impl ActionContext {
             }
         }
     }
+}
+
+pub(super) fn first_paths(items: &[BulkItem]) -> Vec<ZnodePath> {
+    let paths = items.iter().filter_map(|item| item.action.path());
+    paths.take(MAX_SELECTED_LISTED).cloned().collect()
 }
 
 /// Hashes passwords, and resolves `now` once for all items.

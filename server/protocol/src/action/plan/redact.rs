@@ -42,6 +42,7 @@ impl Redact for Plan {
 
 impl Redact for BulkPlan {
     fn redact(&mut self, reader: &dyn Reader) {
+        self.selected.retain(|path| reader.can_see(path));
         self.warnings.redact(reader);
         self.effects.redact(reader);
         redact_excluded(&mut self.refused, reader);
