@@ -22,11 +22,14 @@ const MAX_FINISHED_ACTIONS: usize = 1_000;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
 
-// Requests and running jobs are never removed, so these limits refuse new ones.
+// Open requests and running jobs are never removed, so these limits refuse new ones.
 const MAX_REQUESTS: usize = 1_000;
 const MAX_REQUESTS_PER_USER: usize = 20;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
 const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
+const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
+/// Leaves room for the largest job of another user.
+const MAX_REQUESTED_JOB_ITEMS_PER_USER: usize = MAX_REQUESTED_JOB_ITEMS / 2;
 const MAX_RUNNING_JOBS: usize = 4;
 
 #[derive(Debug, Default)]
@@ -310,7 +313,9 @@ impl Operations {
     }
 
     fn enforce_limits(&mut self) {
-        let is_planned = |known: &Operation| known.state == State::Planned;
+        // The plan of a rejected request is only a plan again.
+        let is_planned =
+            |known: &Operation| matches!(known.state, State::Planned | State::Rejected(_));
         let is_finished = |known: &Operation| matches!(known.state, State::Finished(..));
 
         let planned_action = |known: &Operation| known.job().is_none() && is_planned(known);
@@ -345,9 +350,9 @@ impl Operations {
         id.inspect(|id| self.remove(id)).is_some()
     }
 
-    /// The number of jobs in matching states, and the number of their items.
-    fn count_jobs(&self, matches: impl Fn(&State) -> bool) -> (usize, usize) {
-        let operations = self.matching(|known| matches(&known.state));
+    /// The number of matching jobs, and the number of their items.
+    fn count_jobs(&self, matches: impl Fn(&Operation) -> bool) -> (usize, usize) {
+        let operations = self.matching(matches);
         let jobs = operations.filter_map(|operation| operation.job());
         jobs.fold((0, 0), |(count, items), job| {
             (count + 1, items + job.size())
@@ -355,15 +360,25 @@ impl Operations {
     }
 
     fn check_room_for_request(&self, operation: &Operation) -> Result<(), Refusal> {
-        let requests = || self.matching(|known| known.state.is_request());
-        let own = requests().filter(|known| known.owner == operation.owner);
+        let is_open = |known: &Operation| {
+            known.state.is_request() && !matches!(known.state, State::Rejected(_))
+        };
+        let is_own = |known: &Operation| is_open(known) && known.owner == operation.owner;
 
-        let (jobs, items) = self.count_jobs(State::is_request);
         let job_fits = operation.job().is_none_or(|job| {
-            jobs < MAX_REQUESTED_JOBS && items + job.size() <= MAX_REQUESTED_JOB_ITEMS
+            let (jobs, items) = self.count_jobs(is_open);
+            let (own_jobs, own_items) = self.count_jobs(is_own);
+
+            jobs < MAX_REQUESTED_JOBS
+                && own_jobs < MAX_REQUESTED_JOBS_PER_USER
+                && items + job.size() <= MAX_REQUESTED_JOB_ITEMS
+                && own_items + job.size() <= MAX_REQUESTED_JOB_ITEMS_PER_USER
         });
 
-        if job_fits && own.count() < MAX_REQUESTS_PER_USER && requests().count() < MAX_REQUESTS {
+        if job_fits
+            && self.matching(is_own).count() < MAX_REQUESTS_PER_USER
+            && self.matching(is_open).count() < MAX_REQUESTS
+        {
             Ok(())
         } else {
             Err(OperationRefusal::TooManyRequests.into())
@@ -371,7 +386,7 @@ impl Operations {
     }
 
     fn check_room_to_start(&self, operation: &Operation) -> Result<(), Refusal> {
-        let (running, _) = self.count_jobs(State::is_running);
+        let (running, _) = self.count_jobs(|known| known.state.is_running());
         if operation.job().is_some() && running >= MAX_RUNNING_JOBS {
             let max = MAX_RUNNING_JOBS as u32;
             return Err(OperationRefusal::TooManyJobs { max }.into());

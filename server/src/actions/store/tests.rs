@@ -346,7 +346,7 @@ fn requests_are_refused_above_the_limits() {
 
     for (plan, limit) in [
         (as_action, MAX_REQUESTS_PER_USER),
-        (as_job, MAX_REQUESTED_JOBS),
+        (as_job, MAX_REQUESTED_JOBS_PER_USER),
     ] {
         let store = Arc::<Store>::default();
 
@@ -356,6 +356,60 @@ fn requests_are_refused_above_the_limits() {
             assert_eq!(refusal, (number == limit).then_some(RefusalCode::TooMany));
         }
     }
+}
+
+/// Plans a job as `subject`. Returns whether the request for its approval was accepted.
+fn can_request(store: &Arc<Store>, subject: &str, digest: &str, size: usize) -> bool {
+    let owner = principal(subject, Role::Admin);
+    store.add(Operation::new(&owner, "c", job_of(digest, size)));
+
+    let request = request("ask");
+    match store.begin(Caller { subject, ..ANN }, digest, &request) {
+        Ok(Admission::New(mut attempt)) => attempt.ask((&request).into()).is_ok(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn one_user_cannot_take_all_room_for_requested_jobs() {
+    let store = Arc::<Store>::default();
+    let own = (0..MAX_REQUESTED_JOBS).filter(|n| can_request(&store, "ann", &n.to_string(), 1));
+    assert_eq!(own.count(), MAX_REQUESTED_JOBS_PER_USER);
+
+    let others = (0..MAX_REQUESTED_JOBS).filter(|n| can_request(&store, &n.to_string(), "1", 1));
+    assert_eq!(
+        others.count(),
+        MAX_REQUESTED_JOBS - MAX_REQUESTED_JOBS_PER_USER
+    );
+
+    let store = Arc::<Store>::default();
+    assert!(can_request(
+        &store,
+        "ann",
+        "1",
+        MAX_REQUESTED_JOB_ITEMS_PER_USER
+    ));
+    assert!(!can_request(&store, "ann", "2", 1));
+    assert!(can_request(
+        &store,
+        "bob",
+        "1",
+        MAX_REQUESTED_JOB_ITEMS_PER_USER
+    ));
+    assert!(!can_request(&store, "eve", "1", 1));
+}
+
+#[test]
+fn rejected_requests_free_their_room_and_stay_bounded() {
+    let store = Arc::<Store>::default();
+
+    for number in 0..2 * MAX_JOBS {
+        let digest = number.to_string();
+        add(&store, job_of(&digest, 1));
+        decide(&store, &digest, Verdict::Reject);
+    }
+
+    assert_eq!(digests(&store).len(), MAX_JOBS);
 }
 
 #[test]
