@@ -36,6 +36,8 @@ pub(super) struct Operation {
     pub(super) results: Arc<JobResults>,
     pub(super) state: State,
     pub(super) lifetime: Lifetime,
+    /// The lifetime of the first request for this plan. Later requests end with it, so that they cannot keep an old plan alive.
+    pub(super) first_request: Option<Lifetime>,
 }
 
 /// Not redacted.
@@ -72,6 +74,7 @@ impl Operation {
             results: Arc::default(),
             state: State::Planned,
             lifetime: plan.lifetime(),
+            first_request: None,
             plan: Some(plan),
         }
     }

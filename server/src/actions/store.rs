@@ -252,7 +252,12 @@ impl Operations {
 
         match (&operation.state, &operation.plan) {
             (State::AwaitingApproval(_), _) => {
-                operation.lifetime = Lifetime::starting_now(REQUEST_LIFETIME);
+                let full = Lifetime::starting_now(REQUEST_LIFETIME);
+                let first = *operation.first_request.get_or_insert(full);
+                operation.lifetime = Lifetime {
+                    since: full.since,
+                    ..first
+                };
             }
             (State::Planned, Some(plan)) => {
                 operation.lifetime = plan.lifetime().min(operation.lifetime);

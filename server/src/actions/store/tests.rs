@@ -285,6 +285,29 @@ fn plans_and_requests_expire_but_started_operations_stay() {
 }
 
 #[test]
+fn later_requests_for_a_plan_expire_with_the_first() {
+    for store in both_kinds() {
+        let deadline = |reason: &str| {
+            let request = ExecuteRequest {
+                reason: reason.into(),
+                ..request("k")
+            };
+            match attempt(&store, "1", &request).ask((&request).into()) {
+                Ok(Asked::New(operation)) => operation.lifetime.deadline,
+                other => panic!("{other:?}"),
+            }
+        };
+
+        let first = deadline("one");
+        assert_eq!(deadline("two"), first);
+
+        let plan = store.matching(|_| true)[0].plan.clone().unwrap();
+        add(&store, plan);
+        assert!(deadline("after a new plan") > first);
+    }
+}
+
+#[test]
 fn policy_change_discards_an_approval_during_its_checks() {
     for store in both_kinds() {
         decide(&store, "1", Verdict::Approve);
