@@ -295,7 +295,10 @@ impl Operations {
     }
 
     fn expire(&mut self, now: Instant) {
-        self.discard(|operation| operation.lifetime.deadline <= now);
+        // An execution that has begun in time may finish its checks.
+        self.discard(|operation| {
+            operation.lifetime.deadline <= now && !matches!(operation.state, State::Checking { .. })
+        });
     }
 
     fn discard_planned_copies(&mut self, of: &Operation) {

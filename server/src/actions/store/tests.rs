@@ -308,6 +308,25 @@ fn later_requests_for_a_plan_expire_with_the_first() {
 }
 
 #[test]
+fn plan_does_not_expire_during_its_checks() {
+    for store in both_kinds() {
+        let mut checking = attempt(&store, "1", &request("k"));
+        pass(&store, 600);
+        checking.start().unwrap();
+    }
+
+    // A failed check gives it no more time.
+    for store in both_kinds() {
+        let checking = attempt(&store, "1", &request("k"));
+        let deadline = checking.operation.lifetime.deadline;
+        drop(checking);
+
+        store.with(|operations| operations.expire(deadline));
+        assert_eq!(refusal(&store, "1", "k"), RefusalCode::UnknownPlan);
+    }
+}
+
+#[test]
 fn policy_change_discards_an_approval_during_its_checks() {
     for store in both_kinds() {
         decide(&store, "1", Verdict::Approve);
