@@ -147,7 +147,7 @@ fn provide_state() {
     provide_context(operations);
     let reviews = Reviews::new(stream, router, toasts);
     provide_context(reviews);
-    show_job_toasts(operations, reviews, router, toasts);
+    show_job_toasts(stream, operations, reviews, router, toasts);
 
     provide_context(Permissions::new(user, router));
 

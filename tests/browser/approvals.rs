@@ -3,7 +3,7 @@
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::queue_fixture::{count_items, create_items};
-use harness::{Console, ObjectState, zookeeper};
+use harness::{Console, Fixture, ObjectState, zookeeper};
 use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
@@ -326,4 +326,53 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     eve.wait_for_text("main", "No pending approvals").await;
     bob.close().await;
     eve.close().await;
+}
+
+/// Opens the dialog that deletes all three items of a new queue, as `bob`.
+async fn review_deletion(fixture: &Fixture, queue: &str) -> Browser {
+    create_items(&fixture.client().await, queue, "item", 3).await;
+    let api = fixture.console.sign_in("bob").await;
+    api.wait_for_items(queue, 3).await;
+
+    let bob = Browser::start().await;
+    open_as(
+        &bob,
+        &fixture.console,
+        "bob",
+        &format!("queue?path={queue}"),
+    )
+    .await;
+    bob.click("item-mark").await;
+    bob.click("bulk-all").await;
+    bob.click("bulk-delete").await;
+    bob
+}
+
+#[tokio::test]
+async fn job_that_starts_without_the_stream_is_followed() {
+    let fixture = start_with_users(RULES).await;
+    let bob = review_deletion(&fixture, "/one/queue").await;
+    bob.fill("plan-reason", "nobody reads these").await;
+    bob.fill("plan-confirm", "3").await;
+    bob.wait_until_enabled(EXECUTE, true).await;
+
+    // No frame can be read from the click on, but HTTP still works.
+    bob.script(
+        "window.realData = Object.getOwnPropertyDescriptor(MessageEvent.prototype, 'data');
+         Object.defineProperty(MessageEvent.prototype, 'data', { get: () => new ArrayBuffer(0) });
+         document.querySelector('[data-testid=plan-execute]').click();",
+    )
+    .await;
+    bob.wait_for_text(PROGRESS, "Connection lost").await;
+    bob.click("plan-close").await;
+    bob.wait_until_gone(PLAN_DIALOG).await;
+
+    bob.script("Object.defineProperty(MessageEvent.prototype, 'data', window.realData);")
+        .await;
+    bob.click("toast-lead").await;
+    bob.wait_for_attribute(PROGRESS, "data-state", "done").await;
+
+    // The browser may log the closed connections.
+    bob.clear_console_errors().await;
+    bob.close().await;
 }

@@ -1,15 +1,18 @@
 //! Toasts about bulk jobs whose dialog is closed. The jobs run in the console either way.
 
 use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::RefusalCode;
 use zooscope_protocol::operation::{Operation, OperationState};
 
 use crate::format::Level;
 use crate::router::Router;
-use crate::state::{Operations, Review, Reviews, Toasts};
-use crate::text;
+use crate::state::{ConnectionState, Operations, Review, Reviews, Stream, Toasts};
+use crate::{api, text};
 
 /// A job that the user wants to hear about when it ends.
 struct FollowedJob {
+    cluster: String,
     id: String,
     /// The toast that says that it is running.
     toast: Option<u32>,
@@ -17,16 +20,21 @@ struct FollowedJob {
 
 /// Follows the jobs that were running when the cluster was opened, and those that the review dialog has shown.
 pub(crate) fn show_job_toasts(
+    stream: Stream,
     operations: Operations,
     reviews: Reviews,
     router: Router,
     toasts: Toasts,
 ) {
     let followed = StoredValue::new(Vec::<FollowedJob>::new());
-    let follow = move |id: String| {
+    let follow = move |cluster: String, id: String| {
         let mut followed = followed.write_value();
         if followed.iter().all(|job| job.id != id) {
-            followed.push(FollowedJob { id, toast: None });
+            followed.push(FollowedJob {
+                cluster,
+                id,
+                toast: None,
+            });
         }
     };
 
@@ -38,27 +46,66 @@ pub(crate) fn show_job_toasts(
             let is_running_here =
                 |job: &Operation| job.cluster == cluster && job.state == OperationState::Running;
             for job in operations.matching(&is_running_here) {
-                follow(job.id);
+                follow(job.cluster, job.id);
             }
         }
 
         let shown = reviews.shown_job.get();
         if let Some(id) = shown.clone() {
-            follow(id);
+            let open = reviews.open.read_untracked();
+            let job_cluster = open.as_ref().map_or(cluster.as_str(), Review::cluster);
+            follow(job_cluster.to_owned(), id);
         }
+
+        let is_connected = stream.connection.get() == ConnectionState::Open;
 
         followed.write_value().retain_mut(|job| {
             let current = operations.get(&job.id);
             if shown.as_ref() == Some(&job.id) {
                 job.dismiss(toasts);
-                return current.is_none_or(|job| job.state == OperationState::Running);
+                return current.is_none_or(|job| job.state != OperationState::Finished);
             }
 
-            job.announce(current, reviews, toasts)
+            let Some(current) = current else {
+                if is_connected {
+                    spawn_local(forget_if_unknown(
+                        followed,
+                        job.cluster.clone(),
+                        job.id.clone(),
+                        toasts,
+                    ));
+                }
+                return true;
+            };
+
+            job.announce(&current, reviews, toasts)
         });
 
         Some(cluster)
     });
+}
+
+/// The stream may be behind, so only the console can say that a job is unknown.
+async fn forget_if_unknown(
+    followed: StoredValue<Vec<FollowedJob>>,
+    cluster: String,
+    id: String,
+    toasts: Toasts,
+) {
+    let answer = api::stored_plan(&cluster, &id).await;
+    if !answer.is_err_and(|error| error.code() == Some(RefusalCode::UnknownPlan)) {
+        return;
+    }
+
+    let removed = followed.try_update_value(|followed| {
+        let index = followed.iter().position(|job| job.id == id)?;
+        Some(followed.remove(index))
+    });
+
+    if let Some(mut job) = removed.flatten() {
+        job.dismiss(toasts);
+        toasts.show_message(Level::Warn, text::BULK_JOB_UNKNOWN.to_owned());
+    }
 }
 
 impl FollowedJob {
@@ -69,13 +116,7 @@ impl FollowedJob {
     }
 
     /// Returns whether the job must still be followed.
-    fn announce(&mut self, current: Option<Operation>, reviews: Reviews, toasts: Toasts) -> bool {
-        let Some(job) = current else {
-            self.dismiss(toasts);
-            toasts.show_message(Level::Warn, text::BULK_JOB_UNKNOWN.to_owned());
-            return false;
-        };
-
+    fn announce(&mut self, job: &Operation, reviews: Reviews, toasts: Toasts) -> bool {
         // The answer to the execution can arrive before the stream has the start.
         let Some(progress) = &job.progress else {
             return true;
@@ -92,8 +133,8 @@ impl FollowedJob {
         if progress.is_finished() || self.toast.is_none() {
             self.dismiss(toasts);
 
-            let message = text::bulk_toast(&job, progress);
-            self.toast = Some(reviews.toast_with_review(level, message, Review::of_job(&job)));
+            let message = text::bulk_toast(job, progress);
+            self.toast = Some(reviews.toast_with_review(level, message, Review::of_job(job)));
         }
 
         !progress.is_finished()
