@@ -376,3 +376,38 @@ async fn job_that_starts_without_the_stream_is_followed() {
     bob.clear_console_errors().await;
     bob.close().await;
 }
+
+#[tokio::test]
+async fn discarded_request_for_a_job_is_planned_again() {
+    let fixture = start_with_users(RULES).await;
+    let bob = review_deletion(&fixture, "/two/queue").await;
+    request_job(&bob, "nobody reads these", "3").await;
+    bob.click("plan-cancel").await;
+
+    let eve = fixture.console.sign_in("eve").await;
+    let requests = eve.operations().await;
+    eve.decide(&requests[0], "approve").await.unwrap();
+
+    bob.click_selector(".rail-item[href$=approvals]").await;
+    bob.click_selector(&format!(
+        "{CARD}[data-state=approved] [data-testid=approval-open]"
+    ))
+    .await;
+    bob.wait_for_attribute(REQUEST, "data-state", "approved")
+        .await;
+    bob.fill("plan-confirm", "3").await;
+
+    // A reload of the policy removes the request, as its expiry does.
+    let rule = "[[policy]]\npath = '/other/**'\nrequire = { reason = true }\n";
+    fixture.console.add_rules(rule).await;
+    bob.wait_until_gone(REQUEST).await;
+    bob.wait_until_enabled(EXECUTE, true).await;
+    bob.click("plan-execute").await;
+
+    bob.click("plan-look-again").await;
+    request_job(&bob, "still nobody", "3").await;
+
+    // The browser logs the refusal of the old plan.
+    bob.clear_console_errors().await;
+    bob.close().await;
+}

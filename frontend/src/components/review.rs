@@ -20,7 +20,7 @@ use crate::components::{
     when,
 };
 use crate::format::Level;
-use crate::state::{Review, Reviews, Stage, request_plan};
+use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
 pub(crate) use self::job::{job_figures, job_plan};
@@ -196,6 +196,10 @@ fn problem(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<
         Stage::Changed(_, Ok(_)) => changed(text::CHANGED_BODY, again("Accept new plan")),
         Stage::Changed(_, Err(error)) => changed(&error.message(), again("Review again")),
         Stage::Refused(error) => {
+            if let Some(banner) = expired_request(dialog, error) {
+                return Some(banner);
+            }
+
             let alternative =
                 alternative(error).map(|(testid, label)| button(testid, label, replace));
             let buttons = view! { {again("Review again")} {alternative} }.into_any();
@@ -233,6 +237,41 @@ fn problem(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<
             )
         }
     })
+}
+
+/// `None` unless the dialog was opened for the request of a job, and the console no longer has it.
+fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
+    let Review::Job(JobReview {
+        source: JobSource::Requested { digest, .. },
+        ..
+    }) = dialog.review.get_value()
+    else {
+        return None;
+    };
+    if error.code() != Some(RefusalCode::UnknownPlan) {
+        return None;
+    }
+
+    let original = dialog.reviews.original_job(&digest);
+    let (label, body) = match original {
+        Some(_) => ("Review again", "A new plan needs a new approval."),
+        None => (
+            "Close",
+            "Select the items again, and ask for a new approval.",
+        ),
+    };
+    let next = button("plan-look-again", label, move || {
+        dialog.replace(original.clone())
+    });
+
+    let title = "This request is no longer valid";
+    Some(problem_banner(
+        Level::Warn,
+        "plan-refused",
+        title,
+        body,
+        next,
+    ))
 }
 
 /// The test ID and the label of the button that plans an alternative to a refused action.

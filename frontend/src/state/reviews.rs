@@ -20,6 +20,8 @@ use crate::router::Router;
 use crate::state::{Stream, Toasts};
 use crate::{api, text};
 
+const MAX_REMEMBERED_JOBS: usize = 10;
+
 /// The content of the review dialog.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Review {
@@ -49,8 +51,11 @@ pub(crate) struct JobReview {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JobSource {
     New(BulkRequest),
-    /// The ID of a request for approval. A new plan might select other items, which nobody has approved.
-    Requested(String),
+    /// A request for approval. A new plan might select other items, which nobody has approved.
+    Requested {
+        id: String,
+        digest: String,
+    },
     /// The ID of a job that is running or has ended.
     Started(String),
 }
@@ -68,7 +73,10 @@ impl Review {
     pub(crate) fn of_job(job: &Operation) -> Self {
         let id = job.id.clone();
         let source = if job.is_request() {
-            JobSource::Requested(id)
+            JobSource::Requested {
+                id,
+                digest: job.digest.clone(),
+            }
         } else {
             JobSource::Started(id)
         };
@@ -121,7 +129,9 @@ impl Review {
             Self::Job(review) => {
                 let title = match &review.source {
                     JobSource::New(request) => text::bulk_title(&request.action),
-                    JobSource::Requested(_) | JobSource::Started(_) => text::job_title(review.kind),
+                    JobSource::Requested { .. } | JobSource::Started(_) => {
+                        text::job_title(review.kind)
+                    }
                 };
                 (title, review.scope.to_string())
             }
@@ -134,7 +144,7 @@ impl Review {
             Self::Action(review) => PlanRequest::Action(review.action),
             Self::Job(review) => match review.source {
                 JobSource::New(request) => PlanRequest::Job(request),
-                JobSource::Requested(id) | JobSource::Started(id) => {
+                JobSource::Requested { id, .. } | JobSource::Started(id) => {
                     let StoredPlan {
                         plan, requirements, ..
                     } = api::stored_plan(&cluster, &id).await?;
@@ -288,6 +298,8 @@ pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
+    /// The last jobs for which this page has requested approval, by digest. The console does not keep their selection.
+    requested_jobs: StoredValue<Vec<(String, JobReview)>>,
     /// Of single actions, by cluster and target.
     progress: RwSignal<HashMap<(String, ZnodePath), Progress>>,
     router: Router,
@@ -315,6 +327,7 @@ impl Reviews {
         Self {
             open: RwSignal::new(None),
             shown_job: RwSignal::new(None),
+            requested_jobs: StoredValue::new(Vec::new()),
             progress,
             router,
             toasts,
@@ -367,7 +380,10 @@ impl Reviews {
                 Ok(Execution::Finished(result)) => Stage::Finished(result),
                 Ok(Execution::Started(id)) => Stage::Started(id),
                 // The stream brings the request for approval.
-                Ok(Execution::AwaitsApproval) => Stage::Ready(plan),
+                Ok(Execution::AwaitsApproval) => {
+                    self.remember_job(plan.plan.digest(), &review);
+                    Stage::Ready(plan)
+                }
                 Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
@@ -384,6 +400,25 @@ impl Reviews {
                 self.show_toast(review, unseen);
             }
         });
+    }
+
+    fn remember_job(self, digest: &str, review: &Review) {
+        if let Review::Job(job) = review
+            && matches!(job.source, JobSource::New(_))
+        {
+            self.requested_jobs.update_value(|jobs| {
+                jobs.insert(0, (digest.to_owned(), job.clone()));
+                jobs.truncate(MAX_REMEMBERED_JOBS);
+            });
+        }
+    }
+
+    /// The review that plans a requested job again. `None` if it was requested elsewhere, or before the page was loaded.
+    pub(crate) fn original_job(self, digest: &str) -> Option<Review> {
+        self.requested_jobs.with_value(|jobs| {
+            let (_, job) = jobs.iter().find(|(known, _)| known == digest)?;
+            Some(Review::Job(job.clone()))
+        })
     }
 
     fn set_progress(self, review: &Review, progress: Option<Progress>) {
