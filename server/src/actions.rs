@@ -42,10 +42,10 @@ pub use digest_key::load_digest_key;
 pub use executor::resolve_open_actions;
 pub use state::Verdict;
 
+use crate::access::permission::{self, Permission};
+use crate::access::policy::Requirements;
+use crate::access::{Justification, Permit, Principal, Visibility};
 use crate::app::{App, MirroredCluster};
-use crate::auth::permission::{self, Permission};
-use crate::auth::policy::Requirements;
-use crate::auth::{Justification, Permit, Principal, Visibility};
 use executor::Execution;
 use operation::{Operation, ReviewedPlan};
 use state::{Report, Request, State};

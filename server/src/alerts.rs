@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener};
 use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
 
-use crate::auth::Authorizer;
+use crate::access::Authorizer;
 use crate::http_client;
 use crate::metrics::Metrics;
 use crate::secret::Secret;

@@ -23,9 +23,9 @@ use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
 
+use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
+use crate::access::{Authenticator, Authorizer, Permission, Principal, Visibility};
 use crate::audit::AuditLog;
-use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
-use crate::auth::{Authenticator, Authorizer, Permission, Principal, Visibility};
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
 use crate::quota::Quota;

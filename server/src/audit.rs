@@ -34,8 +34,8 @@ pub use filter::{Filter, OutcomeFilter};
 pub use store::ZnodeSnapshot;
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
-use crate::auth::LOOPBACK_SUBJECT;
-use crate::auth::Principal;
+use crate::access::LOOPBACK_SUBJECT;
+use crate::access::Principal;
 use crate::clock;
 use crate::config;
 use crate::retention::RetentionClock;

@@ -24,9 +24,9 @@ use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::{Declaration, PathPattern};
 
 use self::sources::Sources;
+use crate::access::policy::Policy;
+use crate::access::settings::Auth;
 use crate::alerts::Receiver;
-use crate::auth::policy::Policy;
-use crate::auth::settings::Auth;
 use crate::secret::{Secret, read_private_file, sha256_hex};
 
 pub use cluster::Cluster;
@@ -461,7 +461,7 @@ mod tests {
 
         let proxy = "allowed_hosts = ['zk.example']\ntrusted_proxies = ['10.0.0.1/32']\n[auth]\nmode = 'static'\n\
                      [[auth.user]]\nname = 'ann'\nrole = 'admin'\npassword = ";
-        let password = crate::auth::password::Phc::hash("correct horse").unwrap();
+        let password = crate::access::password::Phc::hash("correct horse").unwrap();
         assert_eq!(
             url(&format!("{proxy}'{}'", password.as_str())),
             "https://zk.example"

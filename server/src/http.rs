@@ -47,9 +47,9 @@ pub use openapi::Method;
 pub use problem::Problem;
 
 use self::openapi::Routes;
+use crate::access::Principal;
 use crate::actions::Actions;
 use crate::app::App;
-use crate::auth::Principal;
 use crate::stream::Streams;
 
 const API: &str = "/api/v1";

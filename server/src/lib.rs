@@ -1,10 +1,10 @@
 #![doc = include_str!("../README.md")]
 
+pub mod access;
 pub mod actions;
 pub mod alerts;
 pub mod app;
 pub mod audit;
-pub mod auth;
 pub mod clock;
 pub mod config;
 pub mod http;
@@ -33,14 +33,14 @@ use zooscope_protocol::AuthMode;
 use zooscope_system::clock::Clock;
 use zooscope_system::retention::RetentionClock;
 
+use crate::access::authenticator::Cookies;
+use crate::access::freeze::FreezeSwitch;
+use crate::access::policy::RateLimit;
+use crate::access::{Authenticator, Authorizer};
 use crate::actions::Actions;
 use crate::alerts::Alerts;
 use crate::app::{App, AppState, MirroredCluster};
 use crate::audit::AuditLog;
-use crate::auth::authenticator::Cookies;
-use crate::auth::freeze::FreezeSwitch;
-use crate::auth::policy::RateLimit;
-use crate::auth::{Authenticator, Authorizer};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
@@ -74,7 +74,7 @@ pub enum Error {
     #[error("data_dir: cannot load the state of the freeze switch")]
     Freeze(#[from] storage::FileError),
     #[error(transparent)]
-    Auth(#[from] auth::authenticator::Error),
+    Auth(#[from] access::authenticator::Error),
     #[error("alert: {0}")]
     Alerts(String),
     #[error("data_dir: cannot open the history")]

@@ -15,9 +15,9 @@ use tokio_tungstenite::tungstenite;
 use zooscope_protocol::AuthMode;
 
 use self::subscriptions::ViewCache;
+use crate::access::Principal;
 use crate::actions::Actions;
 use crate::app::App;
-use crate::auth::Principal;
 use crate::quota::{Permit, Quota};
 
 /// Upgrades a request to a stream. Fails if it is not a WebSocket handshake.

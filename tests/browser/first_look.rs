@@ -6,7 +6,7 @@ use harness::service::Service;
 use harness::tls_server::CertificateAuthority;
 use harness::user::PASSWORD;
 use harness::zookeeper;
-use zooscope::auth::password::Phc;
+use zooscope::access::password::Phc;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{press, wait_until_live};

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use zooscope::auth::password::Phc;
+use zooscope::access::password::Phc;
 use zooscope_protocol::{Role, Timestamp};
 
 use crate::{ApiClient, Reply};

@@ -12,7 +12,7 @@ use super::ActionContext;
 use super::operation::Operation;
 use super::state::{Decision, Event, Request, Verdict};
 use super::store::{Asked, Attempt};
-use crate::auth::{Permission, Principal};
+use crate::access::{Permission, Principal};
 
 const MAX_REASON_CHARS: usize = 500;
 
@@ -162,8 +162,8 @@ mod tests {
     use zooscope_protocol::{RefusalCode, Role};
 
     use super::*;
+    use crate::access::tests::principal;
     use crate::actions::store::tests::action;
-    use crate::auth::tests::principal;
 
     #[test]
     fn only_another_approver_decides_the_plan_they_read() {

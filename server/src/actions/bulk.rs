@@ -23,8 +23,8 @@ use self::runner::BulkRun;
 use super::state::Event;
 use super::store::Attempt;
 use super::{ActionContext, ExecuteError, check_live};
-use crate::auth::policy::Requirements;
-use crate::auth::{Permission, Visibility};
+use crate::access::policy::Requirements;
+use crate::access::{Permission, Visibility};
 
 const MAX_REFUSED_LISTED: usize = 1_000;
 

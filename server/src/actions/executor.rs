@@ -23,12 +23,12 @@ use super::transaction::{
     Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
     read_znodes,
 };
+use crate::access::Permit;
+use crate::access::permission::affected_paths;
 use crate::app::{App, MirroredCluster};
 use crate::audit::{
     AuditError, AuditLog, ZnodeSnapshot, event_note, event_paths, new_action, recorded_plan,
 };
-use crate::auth::Permit;
-use crate::auth::permission::affected_paths;
 use crate::clock;
 use crate::config::Cluster;
 use crate::telemetry::error_chain;

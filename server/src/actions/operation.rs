@@ -11,7 +11,7 @@ use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 
 use super::bulk::{BulkJob, JobResults};
 use super::state::State;
-use crate::auth::{Permission, Principal, permission};
+use crate::access::{Permission, Principal, permission};
 use crate::clock;
 use crate::secret::random_id;
 

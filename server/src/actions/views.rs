@@ -13,7 +13,7 @@ use super::bulk::ResultSelection;
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
 use super::{ActionContext, Actions};
-use crate::auth::{Principal, Visibility};
+use crate::access::{Principal, Visibility};
 
 /// How much of an operation a user may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -228,9 +228,9 @@ mod tests {
     use zooscope_protocol::{Role, Timestamp};
 
     use super::*;
+    use crate::access::tests::principal;
     use crate::actions::bulk::tests::{hiding, job};
     use crate::actions::state::{DecidedRequest, Decision, Request, Run};
-    use crate::auth::tests::principal;
 
     #[test]
     fn access_depends_on_state_role_and_hidden_paths() {

@@ -16,7 +16,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::legacy;
-use crate::auth::Principal;
+use crate::access::Principal;
 use crate::clock;
 use crate::secret::random_id;
 

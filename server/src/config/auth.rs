@@ -11,8 +11,8 @@ use zooscope_protocol::auth::{AuthMode, Role};
 
 use super::sources::without_value;
 use super::{Error, invalid, is_loopback, parse_duration, read_secret};
-use crate::auth::password::Phc;
-use crate::auth::settings::{Auth, Oidc, Proxy, Roles, Token, User};
+use crate::access::password::Phc;
+use crate::access::settings::{Auth, Oidc, Proxy, Roles, Token, User};
 use crate::clock;
 use crate::secret::read_private_file;
 
@@ -501,7 +501,7 @@ pub(crate) mod tests {
 
     #[test]
     fn networks_require_a_mask() {
-        use crate::auth::settings::contains_address;
+        use crate::access::settings::contains_address;
 
         let parse = |text: &str| parse_networks("k", &[text.to_owned()]);
         for invalid in ["10.0.0.1", "2001:db8::1", "10.0.0.0/33", "", "*"] {

@@ -12,7 +12,7 @@ use zooscope_protocol::auth::AuthMode;
 
 use super::auth::parse_networks;
 use super::{Error, File, invalid};
-use crate::auth::settings::Auth;
+use crate::access::settings::Auth;
 use crate::secret::{read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use zooscope_protocol::auth::{AuthMode, Role};
 use zooscope_protocol::path_pattern::glob_matches;
 
 use super::{Cluster, Error, invalid, parse_duration, parse_pattern};
-use crate::auth::permission::Permission;
-use crate::auth::policy::{Mask, Policy, RateLimit, Requirements, Rule};
+use crate::access::permission::Permission;
+use crate::access::policy::{Mask, Policy, RateLimit, Requirements, Rule};
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -13,9 +13,9 @@ use zooscope_protocol::fact::Verbatim;
 
 use super::extractors::{Body, PathQuery, Query, parse_path};
 use super::{Problem, health};
+use crate::access::{Permission, Principal};
 use crate::app::{App, ClusterContext};
 use crate::audit;
-use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 
 /// The caller's permissions at a path.

@@ -14,9 +14,9 @@ use zooscope_protocol::{Bytes, Timestamp};
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
+use crate::access::{Permission, Principal};
 use crate::app::App;
 use crate::audit::{ALL_CLUSTERS, AuditError, Filter, OutcomeFilter};
-use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 pub(super) use export::export;
 

@@ -14,8 +14,8 @@ use zooscope_protocol::view::StatusQuery;
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
+use crate::access::Principal;
 use crate::app::{App, ClusterContext};
-use crate::auth::Principal;
 use crate::stream::{self, Streams};
 
 /// All clusters, in the order of the configuration.

@@ -17,10 +17,10 @@ use zooscope_protocol::{PathError, Timestamp, View, ZnodePath};
 
 use super::Problem;
 use super::middleware::RequestIdentity;
+use crate::access::Principal;
 use crate::actions::{ActionContext, Actions};
 pub(super) use crate::app::VisibleCluster;
 use crate::app::{App, ClusterContext};
-use crate::auth::Principal;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// For bodies that name thousands of znodes or contain the data of one.

@@ -6,8 +6,8 @@ use axum::http::StatusCode;
 use zooscope_protocol::api::UserBody;
 
 use crate::VERSION;
+use crate::access::Principal;
 use crate::app::App;
-use crate::auth::Principal;
 
 pub(super) async fn healthz() -> &'static str {
     "ok\n"

@@ -20,9 +20,9 @@ use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
+use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::audit::{AuditError, AuditLog, Filter, event_note, event_paths, recorded_plan};
-use crate::auth::Permission;
 use crate::clock;
 use crate::telemetry::error_chain;
 

@@ -19,10 +19,10 @@ use zooscope_protocol::fact::Verbatim;
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
 use super::{Problem, health};
+use crate::access::oidc::{Callback, Error, Provider};
+use crate::access::{Principal, SessionKey, authenticator};
 use crate::app::App;
 use crate::audit::Author;
-use crate::auth::oidc::{Callback, Error, Provider};
-use crate::auth::{Principal, SessionKey, authenticator};
 use crate::telemetry::error_chain;
 
 const OIDC_START: &str = "/oidc/start";

@@ -25,9 +25,9 @@ use zooscope_protocol::{PathPattern, Role, Timestamp};
 
 use super::Problem;
 use super::extractors::accepts;
+use crate::access::Principal;
+use crate::access::visibility::VisibleRevision;
 use crate::app::{App, VisibleCluster};
-use crate::auth::Principal;
-use crate::auth::visibility::VisibleRevision;
 use crate::metrics::Labels;
 use crate::{COMMIT, VERSION, clock};
 

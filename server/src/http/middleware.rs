@@ -12,8 +12,8 @@ use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 use zooscope_protocol::{AuthMode, Refusal, api};
 
 use super::Problem;
+use crate::access::{Principal, single_header};
 use crate::app::App;
-use crate::auth::{Principal, single_header};
 
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 

@@ -14,9 +14,9 @@ use zooscope_protocol::api;
 use super::Problem;
 use super::extractors::{Body, Query};
 use crate::VERSION;
+use crate::access::Principal;
 use crate::actions::ActionContext;
 use crate::app::{App, ClusterContext, VisibleCluster};
-use crate::auth::Principal;
 
 const JSON: &str = "application/json";
 

@@ -12,9 +12,9 @@ use zooscope_protocol::recipe::RecipeTrial;
 
 use super::Problem;
 use super::extractors::Body;
+use crate::access::{Permission, Principal};
 use crate::app::{App, ClusterContext};
 use crate::audit;
-use crate::auth::{Permission, Principal};
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
 

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt as _;
 
-use crate::auth::settings::{client_network, contains_address};
+use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
 use crate::quota::{Permit, Quota};
 

@@ -30,9 +30,9 @@ use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionI
 use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource};
 use super::update_interval::UpdateInterval;
 use super::{Streams, acquire_stream};
+use crate::access::Principal;
 use crate::actions::Actions;
 use crate::app::{App, MirroredCluster};
-use crate::auth::Principal;
 use crate::{VERSION, clock, telemetry};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);

@@ -14,8 +14,8 @@ use zooscope_protocol::{
     ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
 };
 
-use crate::auth::Visibility;
-use crate::auth::visibility::VisibleRevision;
+use crate::access::Visibility;
+use crate::access::visibility::VisibleRevision;
 use crate::telemetry::error_chain;
 
 pub(super) trait ViewSource {

@@ -20,12 +20,12 @@ use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Stat, Target, ZnodePath, Zxid};
 
 use super::{Batching, BulkItem, BulkJob, to_u32};
+use crate::access::policy::Requirements;
+use crate::access::{Permission, Visibility, permission};
 use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::planner::resolve_due;
 use crate::actions::transaction::pipelined;
-use crate::auth::policy::Requirements;
-use crate::auth::{Permission, Visibility, permission};
 use crate::secret::sha256_hex;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.

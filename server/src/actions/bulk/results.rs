@@ -9,8 +9,8 @@ use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
 
 use super::{BulkJob, to_u32};
+use crate::access::Visibility;
 use crate::actions::state::{Report, State};
-use crate::auth::Visibility;
 
 /// Each role has one visibility, until the policy is reloaded.
 const MAX_TALLIES: usize = 8;

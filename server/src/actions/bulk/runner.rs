@@ -13,6 +13,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::{Batching, BulkItem, BulkJob};
+use crate::access::{Permit, permission};
 use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
@@ -21,7 +22,6 @@ use crate::actions::state::Report;
 use crate::actions::store::Attempt;
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::{ActionContext, approval_detail};
-use crate::auth::{Permit, permission};
 use crate::clock;
 use crate::zookeeper::{Error, SessionHandle};
 

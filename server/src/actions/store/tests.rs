@@ -4,9 +4,9 @@ use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::{Plan, RefusalCode, RevisionId, Role};
 
 use super::*;
+use crate::access::tests::principal;
 use crate::actions::bulk::tests::job;
 use crate::actions::state::{Decision, Verdict};
-use crate::auth::tests::principal;
 
 const ANN: Caller<'static> = Caller {
     subject: "ann",

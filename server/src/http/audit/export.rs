@@ -10,9 +10,9 @@ use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::AuditEntry;
 
 use super::{AuditQuery, parse_filter, read_error, redact};
+use crate::access::Principal;
 use crate::app::App;
 use crate::audit::{AuditError, Filter};
-use crate::auth::Principal;
 use crate::clock;
 use crate::http::Problem;
 use crate::http::download::file_headers;

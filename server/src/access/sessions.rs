@@ -344,7 +344,7 @@ fn end_oldest(
 mod tests {
 
     use super::*;
-    use crate::auth::tests::{LOCALHOST, principal};
+    use crate::access::tests::{LOCALHOST, principal};
 
     fn open(idle: Duration, absolute: Duration) -> Sessions {
         Sessions::open(idle, absolute, Path::new("/nowhere"), |_| String::new())

@@ -28,7 +28,7 @@ pub(super) struct LogoutTokens {
 }
 
 impl Provider {
-    /// Returns the subject to sign out, as in [`crate::auth::Principal`].
+    /// Returns the subject to sign out, as in [`crate::access::Principal`].
     pub async fn verify_logout_token(&self, token: &str) -> Result<String, Error> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Error::Token("too long".to_owned()));

@@ -47,27 +47,27 @@ pub struct Justification<'a> {
 /// The right to write to ZooKeeper once. Only [`Authorizer::authorize`] creates one:
 ///
 /// ```compile_fail,E0451
-/// use zooscope::auth::Permit;
+/// use zooscope::access::Permit;
 /// let forged = Permit { cluster: String::new(), paths: Default::default(), permissions: Default::default() };
 /// ```
 ///
 /// ```compile_fail,E0277
 /// fn default<T: Default>() -> T { T::default() }
-/// let forged: zooscope::auth::Permit = default();
+/// let forged: zooscope::access::Permit = default();
 /// ```
 ///
 /// and it cannot be used twice:
 ///
 /// ```compile_fail,E0382
-/// fn use_up(_: zooscope::auth::Permit) {}
-/// fn twice(permit: zooscope::auth::Permit) {
+/// fn use_up(_: zooscope::access::Permit) {}
+/// fn twice(permit: zooscope::access::Permit) {
 ///     use_up(permit);
 ///     use_up(permit);
 /// }
 /// ```
 ///
 /// ```compile_fail,E0599
-/// fn copy(permit: &zooscope::auth::Permit) -> zooscope::auth::Permit {
+/// fn copy(permit: &zooscope::access::Permit) -> zooscope::access::Permit {
 ///     permit.clone()
 /// }
 /// ```
@@ -75,7 +75,7 @@ pub struct Justification<'a> {
 /// Correct use compiles:
 ///
 /// ```
-/// use zooscope::auth::Permit;
+/// use zooscope::access::Permit;
 /// fn use_up(_: Permit) {}
 /// fn once(permit: Permit) {
 ///     use_up(permit);
@@ -494,7 +494,7 @@ mod tests {
     use zooscope_protocol::Role::{self, Admin, Operator, Viewer};
 
     use super::*;
-    use crate::auth::tests::principal;
+    use crate::access::tests::principal;
 
     fn authorizer(toml: &str, read_only: bool) -> (tempfile::TempDir, Authorizer) {
         let folder = tempfile::tempdir().unwrap();

@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use zooscope_protocol::{RefusalCode, Role, Timestamp};
 
 use super::*;
-use crate::auth::password::Phc;
-use crate::auth::settings::{Token, User};
-use crate::auth::tests::{LOCALHOST, headers};
+use crate::access::password::Phc;
+use crate::access::settings::{Token, User};
+use crate::access::tests::{LOCALHOST, headers};
 
 fn settings(mode: AuthMode) -> Auth {
     let user = |password, role| User {

@@ -455,7 +455,7 @@ mod tests {
         )
         .unwrap();
 
-        let address = crate::auth::tests::LOCALHOST;
+        let address = crate::access::tests::LOCALHOST;
         for (age, is_known) in [(Duration::ZERO, true), (Provider::LOGIN_LIFETIME, false)] {
             let login = PendingLogin {
                 nonce: Nonce::new("nonce".into()),

@@ -1,4 +1,4 @@
-//! Authentication and authorization.
+//! Authenticates callers, authorizes their actions, and redacts the answers that they get.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

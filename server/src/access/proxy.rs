@@ -86,11 +86,11 @@ pub(super) mod tests {
     use zooscope_protocol::Role;
 
     use super::*;
-    use crate::auth::tests::headers;
+    use crate::access::tests::headers;
     use crate::config::auth::tests::check;
     use crate::testing::secret_file;
 
-    pub(in crate::auth) fn config() -> Proxy {
+    pub(in crate::access) fn config() -> Proxy {
         let secret = secret_file("0123456789abcdef");
         let toml = format!(
             "mode = 'proxy'\n[proxy]\nfrom = ['10.0.0.0/8', '2001:db8::1/128']\nuser_header = 'X-Forwarded-User'\n\
