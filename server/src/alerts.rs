@@ -17,12 +17,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener};
 use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
+use zooscope_system::error_chain;
+use zooscope_system::secret::Secret;
 
 use crate::access::Authorizer;
 use crate::http_client;
 use crate::metrics::Metrics;
-use crate::secret::Secret;
-use crate::telemetry::error_chain;
 
 mod message;
 mod outbox;

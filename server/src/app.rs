@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_cluster::zookeeper;
 use zooscope_cluster::{
     ChangeReceiver, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
 };
@@ -22,6 +23,7 @@ use zooscope_protocol::view::{IsLockQuery, Journal, MemberQuery, NodeQuery};
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
+use zooscope_system::secret::Secret;
 
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::access::{Authenticator, Authorizer, Permission, Principal, Visibility};
@@ -30,8 +32,6 @@ use crate::config::{self, Config};
 use crate::metrics::Metrics;
 use crate::quota::Quota;
 use crate::recipes::Recipes;
-use crate::secret::Secret;
-use crate::zookeeper;
 
 /// The state that all requests share.
 pub type App = Arc<AppState>;

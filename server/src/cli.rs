@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use zooscope::{config, telemetry};
+use zooscope::config;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{RefusalCode, Severity, Timestamp, ZnodePath};
+use zooscope_system::error_chain;
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags};
@@ -143,13 +144,13 @@ impl Failure {
 
 impl From<config::Error> for Failure {
     fn from(error: config::Error) -> Self {
-        Self::usage(telemetry::error_chain(&error))
+        Self::usage(error_chain(&error))
     }
 }
 
 impl From<zooscope::Error> for Failure {
     fn from(error: zooscope::Error) -> Self {
-        Self::usage(telemetry::error_chain(&error))
+        Self::usage(error_chain(&error))
     }
 }
 

@@ -22,12 +22,12 @@ use clap::builder::FalseyValueParser;
 use serde::Deserialize;
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::{Declaration, PathPattern};
+use zooscope_system::secret::{Secret, read_private_file, sha256_hex};
 
 use self::sources::Sources;
 use crate::access::policy::Policy;
 use crate::access::settings::Auth;
 use crate::alerts::Receiver;
-use crate::secret::{Secret, read_private_file, sha256_hex};
 
 pub use cluster::Cluster;
 pub use dead_letter::DeadLetters;

@@ -32,6 +32,7 @@ use zooscope_cluster::{Cluster, Services};
 use zooscope_protocol::AuthMode;
 use zooscope_system::clock::Clock;
 use zooscope_system::retention::RetentionClock;
+use zooscope_system::storage;
 
 use crate::access::authenticator::Cookies;
 use crate::access::freeze::FreezeSwitch;
@@ -44,9 +45,6 @@ use crate::audit::AuditLog;
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
-
-pub use zooscope_cluster::zookeeper;
-pub use zooscope_system::{retention, secret, storage};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const COMMIT: &str = env!("BUILD_COMMIT");

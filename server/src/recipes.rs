@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use zooscope_cluster::Mirror;
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
+use zooscope_system::storage::{FileError, write_atomic};
 
 use crate::config::recipe::{from_toml, to_toml};
-use crate::storage::{FileError, write_atomic};
 
 #[derive(Debug)]
 pub struct Recipes {

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_system::error_chain;
 
 use crate::actions::Actions;
 use crate::app::App;
 use crate::audit::{self, Author};
 use crate::config::Config;
 use crate::config::policy::check_clusters;
-use crate::telemetry::error_chain;
 
 /// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
 pub fn reload_on_sighup(app: App, actions: Arc<Actions>) -> impl Future<Output = ()> {

@@ -6,8 +6,6 @@ use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
 
-pub use zooscope_system::error_chain;
-
 /// The ZooKeeper client would log each failed attempt with the address of the internal relay.
 const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
 

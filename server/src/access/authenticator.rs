@@ -15,6 +15,9 @@ use zeroize::Zeroizing;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_system::error_chain;
+use zooscope_system::secret::{Secret, random_id, sha256, sha256_hex};
+use zooscope_system::storage::write_atomic_unsynced;
 
 use super::oidc::Provider;
 use super::password::{MAX_PASSWORD_BYTES, Verifier};
@@ -23,9 +26,6 @@ use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
 use super::{Principal, proxy, single_header};
 use crate::clock;
-use crate::secret::{Secret, random_id, sha256, sha256_hex};
-use crate::storage::write_atomic_unsynced;
-use crate::telemetry::error_chain;
 
 #[derive(Debug)]
 pub struct Authenticator {

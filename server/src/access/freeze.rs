@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::Timestamp;
+use zooscope_system::error_chain;
+use zooscope_system::storage::{FileError, private_file, write_atomic};
 
 use crate::clock;
-use crate::storage::{FileError, private_file, write_atomic};
-use crate::telemetry::error_chain;
 
 #[derive(Debug)]
 pub struct FreezeSwitch {

@@ -23,11 +23,11 @@ use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use zooscope_protocol::auth::AuthMode;
+use zooscope_system::error_chain;
+use zooscope_system::secret::{random_id, sha256};
 
 use super::Principal;
 use super::settings::{Oidc, Roles};
-use crate::secret::{random_id, sha256};
-use crate::telemetry::error_chain;
 use crate::{clock, http_client};
 
 /// The accepted signatures. Symmetric keys are not supported.

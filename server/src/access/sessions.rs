@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::api::SignInSession;
 use zooscope_protocol::{AuthMode, Role, Timestamp};
+use zooscope_system::secret::{random_id, sha256};
+use zooscope_system::storage::{FileError, sync_folder, write_atomic_unsynced};
 
 use super::{Principal, SessionKey};
 use crate::clock;
-use crate::secret::{random_id, sha256};
-use crate::storage::{FileError, sync_folder, write_atomic_unsynced};
 
 const MAX_AGENT_CHARS: usize = 200;
 

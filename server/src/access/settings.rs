@@ -7,9 +7,9 @@ use std::time::Duration;
 use ipnet::IpNet;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_system::secret::Secret;
 
 use super::password::Phc;
-use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Auth {

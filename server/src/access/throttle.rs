@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use zooscope_system::error_chain;
+use zooscope_system::secret::{random_id, sha256};
+use zooscope_system::storage::write_atomic_unsynced;
 
 use super::settings::client_network;
 use crate::clock;
-use crate::secret::{random_id, sha256};
-use crate::storage::write_atomic_unsynced;
-use crate::telemetry::error_chain;
 
 #[derive(Debug)]
 pub(super) struct LoginThrottle {

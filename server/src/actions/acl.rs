@@ -4,15 +4,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use sha1::{Digest as _, Sha1};
+use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
+use zooscope_system::error_chain;
 
 use super::failpoint::reach;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
-use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, SessionHandle};
 
 #[derive(Debug)]
 pub(super) struct AclChange {

@@ -7,11 +7,11 @@
 //! If an ACL or a hard quota prevents markers, the console can only check whether the deleted znodes are gone, which is not certain.
 
 use sha2::{Digest as _, Sha256};
+use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::CreateMode;
 
 use crate::clock;
-use crate::zookeeper::{Error, SessionHandle, Write};
 
 const COMMITTED: &[u8] = b"committed";
 const VOID: &[u8] = b"void";

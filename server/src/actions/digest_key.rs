@@ -3,10 +3,11 @@
 
 use std::path::Path;
 
+use zooscope_system::error_chain;
+use zooscope_system::secret::{Secret, random_id};
+use zooscope_system::storage::write_atomic;
+
 use super::ActionContext;
-use crate::secret::{Secret, random_id};
-use crate::storage::write_atomic;
-use crate::telemetry::error_chain;
 
 const FILE: &str = "digest-key";
 

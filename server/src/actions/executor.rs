@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use zooscope_cluster::Mirror;
+use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
@@ -14,6 +15,7 @@ use zooscope_protocol::api::{
     AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
 };
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
+use zooscope_system::error_chain;
 
 use super::ActionContext;
 use super::acl::{AclChange, replace_acls, resolve_acls};
@@ -31,8 +33,6 @@ use crate::audit::{
 };
 use crate::clock;
 use crate::config::Cluster;
-use crate::telemetry::error_chain;
-use crate::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.

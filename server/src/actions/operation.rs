@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::api::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
+use zooscope_system::secret::random_id;
 
 use super::bulk::{BulkJob, JobResults};
 use super::state::State;
 use crate::access::{Permission, Principal, permission};
 use crate::clock;
-use crate::secret::random_id;
 
 const ACTION_LIFETIME: Duration = Duration::from_secs(120);
 const JOB_LIFETIME: Duration = Duration::from_secs(300);

@@ -13,12 +13,12 @@ use zooscope_protocol::action::refusal::{RequestRefusal, RestoreRefusal};
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::api::{AuditIdentity, AuditKind, AuditOutcome};
 use zooscope_protocol::{Action, Plan, QueueKind, Refusal, Step, Timestamp, ZnodePath};
+use zooscope_system::secret::sha256_hex;
 
 use super::acl::{acl_changed, hash_passwords};
 use super::{ActionContext, check_live};
 use crate::audit::{Filter, ZnodeSnapshot, recorded_plan};
 use crate::clock;
-use crate::secret::sha256_hex;
 
 /// How long to wait for an item that is about to return to its queue.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,11 +10,11 @@ use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::{Outcome, Refusal};
+use zooscope_system::secret::random_id;
 
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
 use super::state::{Event, Report, Request, State, transition};
 use crate::clock;
-use crate::secret::random_id;
 
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle, Write};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
 use zooscope_protocol::api::{AuditDetail, AuditEntry};
@@ -10,11 +11,10 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
+use zooscope_system::error_chain;
+use zooscope_system::secret::sha256_hex;
 
 use crate::audit::ZnodeSnapshot;
-use crate::secret::sha256_hex;
-use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, Reaction, SessionHandle, Write};
 
 /// ZooKeeper's limit of 1 MiB, less the overhead of a request.
 const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;

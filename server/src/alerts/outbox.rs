@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
+use zooscope_system::error_chain;
+use zooscope_system::secret::sha256;
+use zooscope_system::storage::write_atomic_unsynced;
 
 use super::Receiver;
 use super::message::Alert;
-use crate::secret::sha256;
-use crate::storage::write_atomic_unsynced;
-use crate::telemetry::error_chain;
 
 pub(super) const QUEUE_LENGTH: usize = 1_000;
 /// Muted incidents are never resolved, so the oldest ones are forgotten.

@@ -14,11 +14,11 @@ use zooscope_protocol::api::{
 use zooscope_protocol::audit::AuditDetailCode;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_system::secret::random_id;
 
 use super::legacy;
 use crate::access::Principal;
 use crate::clock;
-use crate::secret::random_id;
 
 /// The user or process that caused an entry.
 #[derive(Debug, Clone)]

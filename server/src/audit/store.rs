@@ -14,13 +14,13 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
+use zooscope_system::error_chain;
+use zooscope_system::storage::{
+    FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
+};
 
 use super::AuditError;
 use super::entry::{Hash, entry_from_row, hash_value, insert_entry, last_entry};
-use crate::storage::{
-    FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
-};
-use crate::telemetry::error_chain;
 
 pub(super) const FILE: &str = "audit.db";
 /// The file with the number and hash of the newest entry.

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
+use zooscope_system::storage::open_read_only;
 
 use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
 use super::store::{self, snapshots_hash};
 use super::{archive, legacy};
-use crate::storage::open_read_only;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifiedLog {

@@ -5,12 +5,12 @@ use std::io::IsTerminal as _;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
-use zooscope::secret::random_id;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::operation::{ApprovalRequired, OperationPlanBody};
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, SessionId, Target, ZnodePath};
+use zooscope_system::secret::random_id;
 
 use super::client::{Client, ConnectionFlags, from_json};
 use super::source::Source;

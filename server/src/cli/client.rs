@@ -17,9 +17,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tower::ServiceExt as _;
 use zooscope::config::{self, Config};
-use zooscope::secret::Secret;
 use zooscope_protocol::api::{AGE_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER};
 use zooscope_protocol::{ClusterStatus, View};
+use zooscope_system::secret::Secret;
 
 use super::source::Source;
 use super::{Failure, one_line};

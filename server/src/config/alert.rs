@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use axum::http::Uri;
 use serde::Deserialize;
 use zooscope_protocol::{PathPattern, Role, Severity};
+use zooscope_system::secret::Secret;
 
 use super::{Error, invalid, parse_pattern, read_secret};
 use crate::alerts::{Format, Receiver};
-use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -8,13 +8,13 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_system::secret::read_private_file;
 
 use super::sources::without_value;
 use super::{Error, invalid, is_loopback, parse_duration, read_secret};
 use crate::access::password::Phc;
 use crate::access::settings::{Auth, Oidc, Proxy, Roles, Token, User};
 use crate::clock;
-use crate::secret::read_private_file;
 
 const DEFAULT_IDLE: Duration = Duration::from_secs(15 * 60);
 const DEFAULT_ABSOLUTE: Duration = Duration::from_secs(8 * 3_600);

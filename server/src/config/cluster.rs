@@ -7,14 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
+use zooscope_cluster::zookeeper::{
+    ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles,
+};
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_model::Declarations;
 use zooscope_protocol::{Colour, Environment};
+use zooscope_system::secret::Secret;
 
 use super::limits::check_range;
 use super::{Config, Error, invalid, is_loopback, read_secret};
-use crate::secret::Secret;
-use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {

@@ -9,11 +9,11 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use tokio_rustls::rustls::ServerConfig;
 use zooscope_protocol::auth::AuthMode;
+use zooscope_system::secret::{read_certificates, read_private_key};
 
 use super::auth::parse_networks;
 use super::{Error, File, invalid};
 use crate::access::settings::Auth;
-use crate::secret::{read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {

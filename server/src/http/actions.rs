@@ -10,13 +10,13 @@ use zooscope_protocol::api::{
     AuditDetail, AuditKind, FreezeBody, PermissionBody, PermissionsBody, UserBody,
 };
 use zooscope_protocol::fact::Verbatim;
+use zooscope_system::error_chain;
 
 use super::extractors::{Body, PathQuery, Query, parse_path};
 use super::{Problem, health};
 use crate::access::{Permission, Principal};
 use crate::app::{App, ClusterContext};
 use crate::audit;
-use crate::telemetry::error_chain;
 
 /// The caller's permissions at a path.
 pub(super) async fn permissions(

@@ -11,13 +11,13 @@ use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Bytes, Timestamp};
+use zooscope_system::error_chain;
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::access::{Permission, Principal};
 use crate::app::App;
 use crate::audit::{ALL_CLUSTERS, AuditError, Filter, OutcomeFilter};
-use crate::telemetry::error_chain;
 pub(super) use export::export;
 
 const MAX_FILTER_CHARS: usize = 200;

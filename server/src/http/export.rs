@@ -15,6 +15,7 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use zooscope_cluster::zookeeper::Error;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode};
 use zooscope_protocol::action::refusal::{OriginRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
@@ -22,6 +23,7 @@ use zooscope_protocol::view::StatusQuery;
 use zooscope_protocol::{
     AclEntry, Bytes, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath,
 };
+use zooscope_system::error_chain;
 
 use super::Problem;
 use super::download::file_headers;
@@ -31,8 +33,6 @@ use crate::access::visibility::VisibleRevision;
 use crate::app::ClusterContext;
 use crate::clock;
 use crate::quota::Permit;
-use crate::telemetry::error_chain;
-use crate::zookeeper::Error;
 
 const FORMAT: &str = "zooscope.tree.1";
 /// By default, larger exports have no ACLs, because each ACL needs a request.

@@ -17,6 +17,7 @@ use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath};
+use zooscope_system::error_chain;
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
@@ -24,7 +25,6 @@ use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::audit::{AuditError, AuditLog, Filter, event_note, event_paths, recorded_plan};
 use crate::clock;
-use crate::telemetry::error_chain;
 
 /// The maximum number of entries of the audit log that are read for a page.
 const MAX_ACTIONS: usize = 1_000;

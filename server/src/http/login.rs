@@ -15,6 +15,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_system::error_chain;
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
@@ -23,7 +24,6 @@ use crate::access::oidc::{Callback, Error, Provider};
 use crate::access::{Principal, SessionKey, authenticator};
 use crate::app::App;
 use crate::audit::Author;
-use crate::telemetry::error_chain;
 
 const OIDC_START: &str = "/oidc/start";
 

@@ -3,12 +3,11 @@
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use zooscope_cluster::zookeeper;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
-
-use crate::telemetry::error_chain;
-use crate::zookeeper;
+use zooscope_system::error_chain;
 
 /// An error response. Its detail says what the user can do.
 #[derive(Debug)]

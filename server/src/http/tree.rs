@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_cluster::zookeeper::Error;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
@@ -17,7 +18,6 @@ use zooscope_protocol::{Bytes, ChildRange, Node, ZnodePath};
 use super::Problem;
 use super::download::file_headers;
 use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
-use crate::zookeeper::Error;
 
 const DEFAULT_DATA_BYTES: usize = 256 * 1024;
 const MAX_DATA_BYTES: usize = 1024 * 1024;

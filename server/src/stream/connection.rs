@@ -26,6 +26,7 @@ use zooscope_cluster::{ChangeReceiver, MirrorStats};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
+use zooscope_system::error_chain;
 
 use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource};
 use super::update_interval::UpdateInterval;
@@ -33,7 +34,7 @@ use super::{Streams, acquire_stream};
 use crate::access::Principal;
 use crate::actions::Actions;
 use crate::app::{App, MirroredCluster};
-use crate::{VERSION, clock, telemetry};
+use crate::{VERSION, clock};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -336,7 +337,7 @@ impl Connection<'_> {
         message: Result<impl Buf, EncodeError>,
     ) -> Result<(), Disconnect> {
         let message = message.map_err(|error| {
-            tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
+            tracing::error!(error = %error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
 

@@ -13,10 +13,10 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
 };
+use zooscope_system::error_chain;
 
 use crate::access::Visibility;
 use crate::access::visibility::VisibleRevision;
-use crate::telemetry::error_chain;
 
 pub(super) trait ViewSource {
     /// Returns the newest content of a view, or `None` if there is no such cluster.

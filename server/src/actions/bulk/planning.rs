@@ -18,6 +18,7 @@ use zooscope_protocol::bulk::{
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Stat, Target, ZnodePath, Zxid};
+use zooscope_system::secret::sha256_hex;
 
 use super::{Batching, BulkItem, BulkJob, to_u32};
 use crate::access::policy::Requirements;
@@ -26,7 +27,6 @@ use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::planner::resolve_due;
 use crate::actions::transaction::pipelined;
-use crate::secret::sha256_hex;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;

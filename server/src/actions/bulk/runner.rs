@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan, plan_tree_part};
 use zooscope_protocol::action::Batch;
 use zooscope_protocol::api::{AuditDetail, ExecuteRequest};
@@ -23,7 +24,6 @@ use crate::actions::store::Attempt;
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::{ActionContext, approval_detail};
 use crate::clock;
-use crate::zookeeper::{Error, SessionHandle};
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::AuditEntry;
+use zooscope_system::error_chain;
 
 use super::{AuditQuery, parse_filter, read_error, redact};
 use crate::access::Principal;
@@ -17,7 +18,6 @@ use crate::clock;
 use crate::http::Problem;
 use crate::http::download::file_headers;
 use crate::http::extractors::Query;
-use crate::telemetry::error_chain;
 
 const ENTRIES_PER_CHUNK: usize = 500;
 
