@@ -8,8 +8,6 @@ use serde_json::{Map, Value, json};
 use zooscope_protocol::action::PromptCode;
 use zooscope_protocol::api::{AuditEntry, AuditPhase};
 
-use super::entry::{COLUMNS, Hash};
-
 /// The first format ends with the column `images`.
 const COLUMN_COUNT: usize = 21;
 
@@ -23,11 +21,9 @@ const RENAMED_STEPS: [(&str, &str); 3] = [
     ("origin", "create_origin"),
 ];
 
-/// The part of an entry's [`COLUMNS`] that its hash covers. A value in any newer column makes the hash cover all of them, so such
+/// The part of an entry's columns that its hash covers. A value in any newer column makes the hash cover all of them, so such
 /// values can be neither added nor removed.
-pub(super) fn hashed_values<'a, 'b>(
-    values: &'a [ValueRef<'b>; COLUMNS.len()],
-) -> &'a [ValueRef<'b>] {
+pub(super) fn hashed_values<'a, 'b>(values: &'a [ValueRef<'b>]) -> &'a [ValueRef<'b>] {
     let (old, new) = values.split_at(COLUMN_COUNT);
     if new.iter().all(|value| *value == ValueRef::Null) {
         old
@@ -104,7 +100,7 @@ pub(super) fn job_detail(job: &str) -> String {
 }
 
 /// The `detail` of the entry that confirms an anchor.
-pub(super) fn archive_detail(seq: u64, hash: &Hash, file: &str) -> String {
+pub(super) fn archive_detail(seq: u64, hash: &[u8], file: &str) -> String {
     let hash = hex::encode(hash);
     format!("entries up to {seq}, whose hash is {hash}, are in `{file}`")
 }
