@@ -22,7 +22,7 @@ use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
 use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
-use crate::wait_graph::{KnownDeadlocks, WaitAnalysis, Waits};
+use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 
 mod recorded;
 
@@ -225,6 +225,20 @@ impl Revision {
     }
 }
 
+impl Shown for Revision {
+    fn shows(&self, path: &ZnodePath) -> bool {
+        Self::shows(self, path)
+    }
+
+    fn shows_data(&self, path: &ZnodePath) -> bool {
+        self.full.is_none() || self.tree.get(path).is_some_and(Znode::readable)
+    }
+
+    fn client_address(&self, session: SessionId) -> Option<&str> {
+        self.session_report.client_address(session)
+    }
+}
+
 impl Deref for Revision {
     type Target = ClusterState;
 
@@ -365,11 +379,6 @@ impl Revision {
     /// Whether a session has ephemeral znodes, and all of them are hidden.
     pub(crate) fn hides_session(&self, session: SessionId) -> bool {
         self.catalog.ephemerals.count(session) > 0 && self.ephemerals(session).next().is_none()
-    }
-
-    /// Whether the data of a znode of the full revision is in this one, too.
-    pub(crate) fn shows_data(&self, path: &ZnodePath) -> bool {
-        self.full.is_none() || self.tree.get(path).is_some_and(Znode::readable)
     }
 
     /// The ephemeral znodes of a session with their creation times, the oldest first.

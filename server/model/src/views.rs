@@ -90,11 +90,13 @@ impl Query for DeadlocksQuery {
 }
 
 pub fn waits(revision: &Revision) -> WaitGraph {
-    revision.wait_analysis().graph(revision)
+    revision.wait_analysis().graph(revision, revision.waits())
 }
 
 pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
-    revision.wait_analysis().deadlocks(revision)
+    revision
+        .wait_analysis()
+        .deadlocks(revision, revision.waits())
 }
 
 /// Excludes elections.

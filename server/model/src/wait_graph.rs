@@ -13,7 +13,6 @@ use std::sync::Arc;
 use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
-use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -22,6 +21,7 @@ mod deadlock;
 mod input;
 
 use deadlock::TrackedDeadlock;
+pub(crate) use input::Shown;
 use input::{DeadlockLink, WaitInput};
 
 /// When each deadlock began.
@@ -61,23 +61,23 @@ impl WaitAnalysis {
             .all(|tracked| tracked.deadlock.confirmed)
     }
 
-    /// The deadlocks that a revision shows, without hidden waiters and masked identities.
-    pub(crate) fn deadlocks(&self, revision: &Revision) -> Vec<Deadlock> {
+    /// The deadlocks without hidden waiters and masked identities. `waits` has only the shown contenders.
+    pub(crate) fn deadlocks(&self, shown: &impl Shown, waits: &Waits) -> Vec<Deadlock> {
         let describe = |tracked: &TrackedDeadlock| {
-            let mut deadlock = tracked.with_identities(&self.waits.input, revision);
+            let mut deadlock = tracked.with_identities(&self.waits.input, shown);
             if let Some(victim) = &mut deadlock.victim {
-                victim.blocked_total = revision.waits().direct_waiters(victim.session);
+                victim.blocked_total = waits.direct_waiters(victim.session);
             }
             deadlock
         };
 
-        self.visible_deadlocks(revision).map(describe).collect()
+        self.visible_deadlocks(shown).map(describe).collect()
     }
 
-    fn visible_deadlocks(&self, revision: &Revision) -> impl Iterator<Item = &TrackedDeadlock> {
+    fn visible_deadlocks(&self, shown: &impl Shown) -> impl Iterator<Item = &TrackedDeadlock> {
         self.deadlocks
             .iter()
-            .filter(move |tracked| tracked.is_visible(revision))
+            .filter(move |tracked| tracked.is_visible(shown))
     }
 
     pub(crate) fn deadlock_findings(&self) -> impl Iterator<Item = Finding> {
@@ -94,16 +94,16 @@ impl WaitAnalysis {
             .collect()
     }
 
-    /// The graph that a revision shows.
-    pub(crate) fn graph(&self, revision: &Revision) -> WaitGraph {
+    /// `waits` has only the shown contenders.
+    pub(crate) fn graph(&self, shown: &impl Shown, waits: &Waits) -> WaitGraph {
         let deadlocked = self
-            .visible_deadlocks(revision)
+            .visible_deadlocks(shown)
             .flat_map(|tracked| &tracked.sessions)
             .map(|index| self.waits.input.sessions[*index].id);
 
         WaitGraph {
-            deadlocks: self.deadlocks(revision),
-            ..revision.waits().graph(revision, deadlocked)
+            deadlocks: self.deadlocks(shown, waits),
+            ..waits.graph(shown, deadlocked)
         }
     }
 }
@@ -173,7 +173,7 @@ impl Waits {
     }
 
     /// The sessions that block the most, those in deadlocks first, and the edges between them.
-    fn graph(&self, revision: &Revision, deadlocked: impl Iterator<Item = SessionId>) -> WaitGraph {
+    fn graph(&self, shown: &impl Shown, deadlocked: impl Iterator<Item = SessionId>) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
 
         let input = &self.input;
@@ -200,11 +200,8 @@ impl Waits {
             let blocked = self.blocked_by_session[*index];
             WaitNode {
                 session: session.id,
-                identity: session.visible_name(revision),
-                client: revision
-                    .session_report
-                    .client_address(session.id)
-                    .map(str::to_owned),
+                identity: session.visible_name(shown),
+                client: shown.client_address(session.id).map(str::to_owned),
                 holds: self.lock_paths(session.holds.iter().copied()),
                 waits: self.lock_paths(session.waits.iter().map(|(lock, _)| *lock)),
                 blocked_total: blocked,

@@ -11,9 +11,8 @@ use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
 use zooscope_protocol::{Action, Finding, FindingFact, FindingScope, Severity, Timestamp};
 
 use super::KnownDeadlocks;
-use super::input::{ContendedLock, Contender, DeadlockLink, WaitInput};
+use super::input::{ContendedLock, Contender, DeadlockLink, Shown, WaitInput};
 use crate::plan::{plan, target};
-use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -32,16 +31,16 @@ pub(super) struct TrackedDeadlock {
 
 impl TrackedDeadlock {
     /// Whether none of its locks is hidden.
-    pub(super) fn is_visible(&self, revision: &Revision) -> bool {
+    pub(super) fn is_visible(&self, shown: &impl Shown) -> bool {
         let mut members = self.deadlock.members.iter();
-        members.all(|member| revision.shows(&member.holds))
+        members.all(|member| shown.shows(&member.holds))
     }
 
-    /// The deadlock with the identities that a revision shows.
-    pub(super) fn with_identities(&self, input: &WaitInput, revision: &Revision) -> Deadlock {
+    /// The deadlock with the identities that are shown.
+    pub(super) fn with_identities(&self, input: &WaitInput, shown: &impl Shown) -> Deadlock {
         let mut deadlock = self.deadlock.clone();
         for (member, step) in deadlock.members.iter_mut().zip(&self.cycle) {
-            member.identity = input.sessions[step.session].visible_name(revision);
+            member.identity = input.sessions[step.session].visible_name(shown);
         }
         deadlock
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use zooscope_protocol::fact::Client;
 use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
 
-use crate::revision::Revision;
 use crate::state::ClusterState;
 
 /// The contended locks and the sessions that hold them or wait for them.
@@ -56,11 +55,20 @@ struct Identity {
     znode: ZnodePath,
 }
 
+/// The part of a cluster that a reader may see.
+pub(crate) trait Shown {
+    fn shows(&self, path: &ZnodePath) -> bool;
+
+    fn shows_data(&self, path: &ZnodePath) -> bool;
+
+    fn client_address(&self, session: SessionId) -> Option<&str>;
+}
+
 impl LockSession {
-    /// `None` if the name comes from a znode that is hidden or masked in the revision.
-    pub(super) fn visible_name(&self, revision: &Revision) -> Option<String> {
+    /// `None` if the name comes from a znode that is hidden or masked.
+    pub(super) fn visible_name(&self, shown: &impl Shown) -> Option<String> {
         let identity = self.identity.as_ref()?;
-        revision
+        shown
             .shows_data(&identity.znode)
             .then(|| identity.name.clone())
     }
