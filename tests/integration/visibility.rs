@@ -337,12 +337,12 @@ async fn assert_session_order_leaks_nothing(viewer: &mut StreamClient, kazoo: &P
         panic!("{:?}", viewer.content(viewer_id))
     };
 
-    let hidden = list
+    let is_listed = list
         .rows
         .iter()
-        .find(|row| row.session.to_string() == waiter)
-        .expect("the session is listed");
-    assert_eq!(hidden.waits, []);
+        .any(|row| row.session.to_string() == waiter);
+    assert!(!is_listed, "the session has only hidden znodes");
+    assert!(list.rows.len() >= 4, "{:?}", list.rows);
     assert!(
         list.rows.is_sorted_by(|a, b| a.order(b).is_le()),
         "{:?}",
