@@ -66,10 +66,10 @@ pub(crate) fn job_plan(plan: &BulkPlan) -> AnyView {
             <dd class="num">{format_number(plan.batches.into())}</dd>
             {new_acl(&plan.action)}
         </dl>
-        {(!plan.selected.is_empty()).then(|| selected_items(plan))}
         {(plan.refused_count > 0).then(|| skipped_items(plan))}
         {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings)}
+        {(!plan.selected.is_empty()).then(|| selected_items(plan))}
     }
     .into_any()
 }
