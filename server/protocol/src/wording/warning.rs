@@ -202,7 +202,7 @@ fn in_flight_invisible(is_declared: bool) -> &'static str {
     if is_declared {
         "The console cannot tell whether a consumer is already processing the item. If one is, the item is processed twice."
     } else {
-        "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
+        "Consumers of this queue delete an item before they process it. If one has already taken it, the action is too late."
     }
 }
 
