@@ -482,7 +482,7 @@ impl AuditLog {
                 .await
             {
                 Ok(Some(path)) => {
-                    tracing::info!(path = %path.display(), "archived old audit entries")
+                    tracing::info!(path = %path.display(), "archived old audit entries");
                 }
                 Ok(None) => {}
                 Err(error) => {

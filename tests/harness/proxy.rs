@@ -168,7 +168,7 @@ impl State {
         loop {
             match TcpStream::connect(&self.target).await {
                 Err(_) if start.elapsed() < self.retry_period => {
-                    tokio::time::sleep(RETRY_INTERVAL).await
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 result => return result,
             }

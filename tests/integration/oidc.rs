@@ -215,7 +215,7 @@ async fn invalid_tokens_are_refused() {
 
     let tampered = fixture
         .sign_in(TokenSignature::Tampered, |claims| {
-            claims["groups"] = json!(["staff"])
+            claims["groups"] = json!(["staff"]);
         })
         .await;
 
@@ -246,7 +246,7 @@ async fn invalid_tokens_are_refused() {
     for (claim, value) in invalid {
         let reply = fixture
             .sign_in(TokenSignature::Rsa, |claims| {
-                set_claim(claims, claim, &value)
+                set_claim(claims, claim, &value);
             })
             .await;
 

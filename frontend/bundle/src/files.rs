@@ -27,9 +27,9 @@ pub(crate) fn list_files(directory: &Path) -> Result<Vec<PathBuf>> {
         {
             let path = entry?.path();
             if path.is_dir() {
-                files.extend(list_files(&path)?)
+                files.extend(list_files(&path)?);
             } else {
-                files.push(path)
+                files.push(path);
             }
         }
     }

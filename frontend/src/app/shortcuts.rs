@@ -42,7 +42,7 @@ pub(crate) fn listen(
             "j" => handled = focus_next_row(true),
             "k" => handled = focus_next_row(false),
             " " if !is_on(&event, "button, a, [role=treeitem]") => {
-                handled = click_shortcut_target("Space")
+                handled = click_shortcut_target("Space");
             }
             key @ ("." | "e" | "/" | "n" | "Escape") => handled = click_shortcut_target(key),
             _ => handled = false,

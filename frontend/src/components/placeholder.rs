@@ -141,7 +141,7 @@ pub(crate) fn no_matches(key: &'static str) -> AnyView {
     let router = expect_context::<Router>();
     with_evidence(move || {
         let clear = button("clear-filter", "Clear filter", move || {
-            router.set_query(key, "")
+            router.set_query(key, "");
         });
         empty_state_with(
             Icon::SEARCH,

@@ -261,7 +261,7 @@ fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
         ),
     };
     let next = button("plan-look-again", label, move || {
-        dialog.replace(original.clone())
+        dialog.replace(original.clone());
     });
 
     let title = "This request is no longer valid";

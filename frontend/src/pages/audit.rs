@@ -315,7 +315,7 @@ fn outcome_filter(router: Router) -> impl IntoView {
     };
 
     segmented_control("Result", choices, selected, move |key| {
-        router.set_query("outcome", key)
+        router.set_query("outcome", key);
     })
 }
 

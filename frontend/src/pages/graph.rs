@@ -596,7 +596,7 @@ fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
 fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
     let pan_zoom = graph.pan_zoom.get_untracked();
     track_drag(event, graph.dragged, move |distance| {
-        graph.pan_zoom.set(pan_zoom.panned(distance))
+        graph.pan_zoom.set(pan_zoom.panned(distance));
     });
 }
 

@@ -130,9 +130,9 @@ impl Router {
 
         let list = route.clone().list();
         if list.page == route.page {
-            self.replace(list)
+            self.replace(list);
         } else {
-            self.navigate(list)
+            self.navigate(list);
         }
     }
 

@@ -28,7 +28,7 @@ impl Clock {
         let tick = move || {
             clock
                 .present
-                .set(browser_time_ms() + clock.offset.get_value())
+                .set(browser_time_ms() + clock.offset.get_value());
         };
         let _ = set_interval_with_handle(tick, Duration::from_secs(1));
         clock

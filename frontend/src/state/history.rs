@@ -221,9 +221,9 @@ impl History {
         let next = route.with(MOMENT, &at.to_string());
 
         if is_rewound {
-            self.router.replace(next)
+            self.router.replace(next);
         } else {
-            self.router.navigate(next)
+            self.router.navigate(next);
         }
     }
 

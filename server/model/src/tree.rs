@@ -469,10 +469,10 @@ fn compare(path: &ZnodePath, before: &Znode, after: &Znode, found: &mut Vec<Diff
 
         match item {
             DiffItem::Add(_, child) => {
-                add_subtree(&path, child.znode(), DifferenceKind::Created, found)
+                add_subtree(&path, child.znode(), DifferenceKind::Created, found);
             }
             DiffItem::Remove(_, child) => {
-                add_subtree(&path, child.znode(), DifferenceKind::Deleted, found)
+                add_subtree(&path, child.znode(), DifferenceKind::Deleted, found);
             }
             DiffItem::Update { old, new } => compare(&path, old.1.znode(), new.1.znode(), found),
         }

@@ -191,10 +191,10 @@ impl Action {
     fn remove_password_hashes(&mut self) {
         match self {
             Self::SetAcl(SetAcl { acl, .. }) => {
-                acl.iter_mut().for_each(AclEntry::remove_password_hash)
+                acl.iter_mut().for_each(AclEntry::remove_password_hash);
             }
             Self::Batch(Batch { actions }) => {
-                actions.iter_mut().for_each(Self::remove_password_hashes)
+                actions.iter_mut().for_each(Self::remove_password_hashes);
             }
             _ => {}
         }

@@ -185,7 +185,7 @@ impl LoginThrottle {
     pub(super) fn check(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
         let mut wait = Duration::ZERO;
         self.for_each_level(name, address, |level, failures| {
-            wait = wait.max(failures.remaining_wait(level))
+            wait = wait.max(failures.remaining_wait(level));
         });
         if wait.is_zero() { Ok(()) } else { Err(wait) }
     }

@@ -86,7 +86,7 @@ pub(super) async fn replace_acls(
         match written {
             Ok(()) => {}
             Err(Failure::Refused { refusal, .. }) => {
-                skipped.push((change.znode.path.clone(), refusal))
+                skipped.push((change.znode.path.clone(), refusal));
             }
             Err(failure) => return Err(failure),
         }

@@ -329,10 +329,10 @@ impl Transaction {
         for (index, step) in plan.steps.iter().enumerate() {
             match step {
                 Step::Pin { path, czxid } => {
-                    checks.push((pin(session, path, *czxid).await?, index))
+                    checks.push((pin(session, path, *czxid).await?, index));
                 }
                 Step::Check { path, version } => {
-                    checks.push((Write::Check(path.clone(), *version), index))
+                    checks.push((Write::Check(path.clone(), *version), index));
                 }
                 Step::Touch { path, version } => {
                     let znode = sources.verified(path)?;

@@ -91,7 +91,7 @@ impl Filter {
         match self.outcome {
             Some(OutcomeFilter::Open) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
             Some(OutcomeFilter::Is(outcome)) => {
-                add("outcome = ?", vec![outcome.to_string().into()])
+                add("outcome = ?", vec![outcome.to_string().into()]);
             }
             None => {}
         }

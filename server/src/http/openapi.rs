@@ -177,7 +177,7 @@ impl Routes {
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
     pub(super) fn returns<T: JsonSchema>(self, status: StatusCode) -> Self {
         self.describe_last(Box::new(move |operation| {
-            operation.add_json_response::<T>(status)
+            operation.add_json_response::<T>(status);
         }))
     }
 

@@ -560,7 +560,7 @@ fn handle_drag(state: TimelineState, event: &web_sys::PointerEvent) {
     let range = state.range.get_untracked();
     let width = chart_width(state);
     track_drag(event, state.dragged, move |(distance, _)| {
-        state.show(range.panned(-distance / width))
+        state.show(range.panned(-distance / width));
     });
 }
 

@@ -56,7 +56,7 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let path = move || Some(current()?.znode.path);
     let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
     let edit = action_button(EDIT_ACL, path, path, unknown, move |_| {
-        opened.set(untrack(current))
+        opened.set(untrack(current));
     });
 
     let form = move || {

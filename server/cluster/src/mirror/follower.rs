@@ -387,7 +387,7 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                 dirty.mark(path);
             }
             WatchEvent::InvalidPath(path) => {
-                tracing::warn!(path, "ignored an event with an invalid path")
+                tracing::warn!(path, "ignored an event with an invalid path");
             }
             WatchEvent::ConnectionChanged => {}
             WatchEvent::Ended => return,

@@ -503,9 +503,9 @@ impl<'a> Updater<'a> {
             .take_if(|rollback| rollback.at.millis_until(now) > ROLLBACK_NOTICE_MS);
 
         if *info == before {
-            self.writer.tick()
+            self.writer.tick();
         } else {
-            self.writer.publish()
+            self.writer.publish();
         }
     }
 

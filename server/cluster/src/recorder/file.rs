@@ -164,7 +164,7 @@ impl RecordingFile {
         match row.zip(before.as_ref()) {
             None => self.insert(path, znode, new)?,
             Some((row, before)) if is_same_version(before, znode) => {
-                self.update(row.id, before, znode)?
+                self.update(row.id, before, znode)?;
             }
             Some((row, before)) => {
                 self.end(row.id, at)?;

@@ -17,7 +17,7 @@ use crate::zookeeper::Server;
 pub(super) async fn connections(server: &Server) -> Result<Vec<ClientConnection>, QueryError> {
     let mut connections = None;
     query(server, "cons", MAX_ANSWER_MIB, |line| {
-        push_connection(&mut connections, line)
+        push_connection(&mut connections, line);
     })
     .await?;
     connections.ok_or(QueryError::InvalidAnswer)
@@ -30,7 +30,7 @@ pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<Sessio
         ..DumpParser::default()
     };
     query(server, "dump", MAX_ANSWER_MIB, |line| {
-        parser.push_line(line)
+        parser.push_line(line);
     })
     .await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
@@ -55,7 +55,7 @@ pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> 
 pub(super) async fn member_id(server: &Server) -> Result<u64, QueryError> {
     let mut id = None;
     query(server, "conf", 1, |line| {
-        id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok())
+        id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok());
     })
     .await?;
     id.ok_or(QueryError::InvalidAnswer)
@@ -65,7 +65,7 @@ pub(super) async fn member_id(server: &Server) -> Result<u64, QueryError> {
 pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Watchers, QueryError> {
     let mut total = None;
     match query(server, "wchs", 1, |line| {
-        total = total.or(total_watches(line))
+        total = total.or(total_watches(line));
     })
     .await
     {
@@ -79,7 +79,7 @@ pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Wat
 
     let mut parser = WatchesParser::new(filter);
     query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| {
-        parser.push_line(line)
+        parser.push_line(line);
     })
     .await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)

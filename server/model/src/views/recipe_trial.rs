@@ -137,7 +137,7 @@ fn match_directory(
             found.holders = lock.rule.holders(&directory, MAX_HOLDERS);
         }
         Some(Detection::Queue(queue)) if queue.recipe.declared.is_some() => {
-            found.waiting = queue.depth
+            found.waiting = queue.depth;
         }
         _ => {}
     }

@@ -706,7 +706,7 @@ fn sequence_end_is_reported_for_lock_or_queue() {
 fn growing_queue_is_reported_with_time_until_full() {
     let mut zk = TestTree::default();
     let put = |zk: &mut TestTree, number: u32| {
-        zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job")
+        zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
     };
     (0..33_000).for_each(|number| put(&mut zk, number));
 

@@ -26,7 +26,7 @@ fn requeue(
 
 fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalCode> {
     requeue(revision, queue, index, |requeue| {
-        requeue.to = QueueEnd::Head
+        requeue.to = QueueEnd::Head;
     })
     .map(|plan| plan.steps.last().unwrap().clone())
 }
@@ -250,7 +250,7 @@ fn priority_and_time_are_written_like_the_recipe() {
     let kazoo = fixture("kazoo-2.11-queue");
     let priority = |revision: &Revision, queue: &str, priority: i32| {
         requeue(revision, queue, 0, |requeue| {
-            requeue.priority = Some(priority)
+            requeue.priority = Some(priority);
         })
         .map(|plan| prefix(&plan).to_owned())
     };
@@ -300,7 +300,7 @@ fn priority_and_time_are_written_like_the_recipe() {
 
     let early = |revision: &Revision, queue: &str| {
         requeue(revision, queue, 0, |requeue| {
-            requeue.not_before = Some(Due::Now)
+            requeue.not_before = Some(Due::Now);
         })
         .unwrap_err()
     };
@@ -542,7 +542,7 @@ fn invalid_item_is_not_put() {
     );
 
     let large = put("curator-5.7-queue", "/r/curator-5.7/queue", |put| {
-        put.data.0 = vec![0; Put::MAX_DATA + 1]
+        put.data.0 = vec![0; Put::MAX_DATA + 1];
     });
     assert_eq!(large, Err(RefusalCode::BadRequest));
     assert_eq!(

@@ -29,7 +29,7 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
                 let path = builder.path(slot).unwrap();
                 match tree.get(&path) {
                     Some(znode) if znode.child_count() == 0 => {
-                        builder.leaf(slot, znode.record().clone())
+                        builder.leaf(slot, znode.record().clone());
                     }
                     Some(znode) => {
                         let open = builder.open(slot, path.clone(), znode.record().clone());

@@ -9,7 +9,7 @@ use crate::remedy::Advice;
 impl Wording for Advice {
     fn sentence(&self) -> String {
         match self {
-            Self::AskToRelease { warnings } => join(Some(Effect::Asked), warnings),
+            Self::AskToRelease { warnings } => join(Some(&Effect::Asked), warnings),
             Self::StopClient {
                 session,
                 address,
@@ -35,8 +35,8 @@ impl Wording for Advice {
     }
 }
 
-fn join(effect: Option<Effect>, warnings: &[Warning]) -> String {
-    let mut sentences: Vec<String> = effect.iter().map(Effect::sentence).collect();
+fn join(effect: Option<&Effect>, warnings: &[Warning]) -> String {
+    let mut sentences: Vec<String> = effect.into_iter().map(Effect::sentence).collect();
     sentences.extend(warnings.iter().map(Warning::sentence));
     sentences.join(" ")
 }
