@@ -81,10 +81,10 @@ async fn old_data_does_not_replace_new_data() {
     let client = fixture.client().await;
 
     let write = async |data: &str| {
-        _ = client
+        client
             .set_data("/late", data.as_bytes(), None)
             .await
-            .unwrap()
+            .unwrap();
     };
 
     zookeeper::put(&client, "/late", b"first value").await;
@@ -186,7 +186,7 @@ async fn older_audit_entries_load_after_a_filter_change() {
         .wait_for_attribute(".t-audit", "aria-rowcount", "201")
         .await;
     hold_response(&browser, "after=", async {
-        _ = browser.script(SCROLL_TO_END).await
+        browser.script(SCROLL_TO_END).await;
     })
     .await;
     browser

@@ -69,7 +69,7 @@ async fn release_repeatedly(
                     .extend(plan.deleted_znodes().map(|znode| ForeignDeletion {
                         path: znode.path.to_string(),
                         czxid: znode.czxid.0,
-                    }))
+                    }));
             }
             Ok(executed) => {
                 assert_eq!(

@@ -350,7 +350,7 @@ async fn healthy_clients_cause_no_warning() {
         .chain(&listed);
     let warnings = findings.filter(|finding| finding.severity >= Severity::Warn);
     let warnings: BTreeSet<_> = warnings
-        .map(|finding| (&finding.code(), &finding.statement.to_string()))
+        .map(|finding| (finding.code(), finding.statement.to_string()))
         .collect();
     print_line(&format!(
         "{NAME}: {} warning or critical findings",
