@@ -384,10 +384,13 @@ fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, 
 
 /// An unpacked release has its libraries in `lib`, an old one in `home`. `conf` configures the logger.
 fn distribution_class_path(home: &Path) -> Result<OsString, Error> {
+    // Java starts in another folder.
+    let home = std::path::absolute(home).map_err(|_| Error::NoZooKeeperIn(home.to_owned()))?;
     let lib = home.join("lib");
-    if !contains_zookeeper_jar(&lib) && !contains_zookeeper_jar(home) {
-        return Err(Error::NoZooKeeperIn(home.to_owned()));
+    if !contains_zookeeper_jar(&lib) && !contains_zookeeper_jar(&home) {
+        return Err(Error::NoZooKeeperIn(home));
     }
+
     join_class_path(&[lib.join("*"), home.join("*"), home.join("conf")])
 }
 
@@ -460,6 +463,18 @@ mod tests {
                 .contains(&home.path().display().to_string()),
             "{error}"
         );
+    }
+
+    #[test]
+    fn relative_home_gives_absolute_class_path() {
+        let home = tempfile::tempdir().unwrap();
+        fs::write(home.path().join("zookeeper-3.9.5.jar"), "").unwrap();
+
+        let depth = std::env::current_dir().unwrap().components().count();
+        let relative = Path::new(&"../".repeat(depth)).join(home.path().strip_prefix("/").unwrap());
+
+        let class_path = distribution_class_path(&relative).unwrap();
+        assert!(std::env::split_paths(&class_path).all(|path| path.is_absolute()));
     }
 
     #[test]
