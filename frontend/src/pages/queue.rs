@@ -353,7 +353,7 @@ fn row(
     .into_any()
 }
 
-/// `select` is told whether to select a range.
+/// Calls `select(true)` to select a range of rows.
 fn selection_cell(name: &str, is_selected: Memo<bool>, select: impl Fn(bool) + 'static) -> AnyView {
     let press = move |event: web_sys::MouseEvent| {
         event.stop_propagation();

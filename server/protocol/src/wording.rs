@@ -16,7 +16,7 @@ mod tests;
 pub(crate) mod values;
 mod warning;
 
-/// Replaces a sentence whose fact is unknown, for a reader who may not see everything.
+/// Restricted readers get this instead of a sentence that has no fact to redact.
 pub(crate) const OMITTED: &str =
     "Details are omitted, because they may contain data that you may not see.";
 

@@ -1,5 +1,5 @@
-//! The secret in the digests of plans. A digest covers data and password hashes, and is shown to users who may see neither. Without the
-//! secret, they could find a short value by trying all.
+//! The secret in the digests of plans. A digest covers masked data and password hashes. Without the secret, a restricted user could
+//! find a short value by brute force.
 
 use std::path::Path;
 

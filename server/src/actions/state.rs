@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn every_event_in_every_state_follows_the_table() {
+    fn transitions_match_the_table() {
         let mut rows = TABLE.trim().lines().map(str::split_whitespace);
         let events: Vec<&str> = rows.next().unwrap().collect();
         let mut cases = 0;

@@ -110,7 +110,7 @@ impl Store {
 
     /// Reserves the caller's plan with this digest, or the plan of the operation with this ID.
     ///
-    /// Fails if there is none, if the request was rejected, and if the idempotency key is in use or belongs to another plan.
+    /// Fails if the operation is unknown or rejected, or if the idempotency key is in use or belongs to another plan.
     pub(super) fn begin(
         self: &Arc<Self>,
         caller: Caller<'_>,

@@ -68,7 +68,7 @@ impl Query for MemberQuery<'_> {
     }
 }
 
-/// How a lock was recognised. `None` if there is none at the path.
+/// How a lock was recognised. `None` if the path is not a lock.
 pub fn lock_detection_reason(
     revision: &Revision,
     path: &ZnodePath,

@@ -45,7 +45,7 @@ impl Query for QueueQuery<'_> {
     }
 }
 
-/// How a queue was recognised. `None` if there is none at the path.
+/// How a queue was recognised. `None` if the path is not a queue.
 pub fn queue_detection_reason(
     revision: &Revision,
     path: &ZnodePath,

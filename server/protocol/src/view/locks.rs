@@ -45,13 +45,13 @@ pub type LockList = SortedList<Lock, LockSort>;
 /// One lock with its members.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LockDetail {
-    /// The lock with empty `holders` and `waiters`. `None` if there is none at the path.
+    /// The lock with empty `holders` and `waiters`. `None` if the path is not a lock.
     pub lock: Option<Box<Lock>>,
     /// The first holders; in a frame at most 1,000.
     pub holders: Vec<Member>,
     /// The first waiters; in a frame at most 1,000.
     pub waiters: Vec<Member>,
-    /// How it was recognised. `None` if there is none at the path.
+    /// How it was recognised. `None` if the path is not a lock.
     pub detection_reason: Option<Statement<DetectionReason>>,
     /// Remedies for the first 20 holders, sorted by path.
     pub remedies: Vec<HolderRemedies>,

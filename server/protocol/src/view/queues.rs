@@ -36,13 +36,13 @@ pub type QueueList = SortedList<Queue, QueueSort>;
 /// One queue with a range of its items.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct QueueDetail {
-    /// The queue. `None` if there is none at the path.
+    /// The queue. `None` if the path is not a queue.
     pub queue: Option<Box<Queue>>,
     /// The index of the first item in `items`. 0 if the query gave a name instead.
     pub start: u32,
     /// The items, in the order in which consumers take them.
     pub items: Vec<Item>,
-    /// How it was recognised. `None` if there is none at the path.
+    /// How it was recognised. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
 }
 
