@@ -15,7 +15,9 @@ use crate::ensemble::EnsembleWatcher;
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
-use crate::recorder::{IncidentListener, Monitor, Recorder, ReplayRecorder};
+use crate::problems::{IncidentListener, Monitor};
+use crate::recorder::Recorder;
+use crate::replay_recorder::ReplayRecorder;
 use crate::session_info::{self, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.

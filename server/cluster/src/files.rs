@@ -18,7 +18,7 @@ use zooscope_replay::{History, Position};
 use zooscope_system::clock::Clock;
 
 use self::replay::{Checkpoints, Replay, Timeline, to_record};
-use crate::recorder::ReplayRecorder;
+use crate::replay_recorder::ReplayRecorder;
 
 pub(crate) use replay::Observer;
 

@@ -6,7 +6,9 @@ mod ensemble;
 mod files;
 mod mirror;
 mod options;
+mod problems;
 mod recorder;
+mod replay_recorder;
 mod session_info;
 pub mod zookeeper;
 
@@ -16,8 +18,6 @@ pub use ensemble::EnsembleWatcher;
 pub use files::{Files, FilesReader, OpenFilesError};
 pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader};
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
-pub use recorder::{
-    ChangesQuery, ContentionQuery, IncidentChange, IncidentListener, IncidentRecord, LockRecords,
-    Monitor, Recorder,
-};
+pub use problems::{IncidentChange, IncidentListener, IncidentRecord, Monitor};
+pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
 pub use session_info::{QueryCounts, WATCHES_INTERVAL};

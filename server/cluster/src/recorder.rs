@@ -5,17 +5,13 @@
 
 mod blocked_time;
 mod changes;
-mod contention;
+pub(crate) mod contention;
 mod file;
-mod incident_record;
-mod incidents;
-mod marks;
-mod monitor;
+pub(crate) mod marks;
 mod periods;
 mod queues;
 mod reader;
-mod replayed;
-mod summary;
+pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -41,7 +37,6 @@ use zooscope_system::retention::RetentionClock;
 
 use self::blocked_time::BlockedTime;
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
-use self::writer::RecordingThread;
 use crate::demand::Demand;
 use crate::files::FilesReader;
 use crate::mirror::Mirror;
@@ -49,10 +44,8 @@ use crate::options::{HistoryLimits, Options};
 
 pub use changes::ChangesQuery;
 pub use contention::ContentionQuery;
-pub use incident_record::IncidentRecord;
-pub use monitor::{IncidentChange, IncidentListener, Monitor};
-pub(crate) use replayed::ReplayRecorder;
 pub use timeline::LockRecords;
+pub(crate) use writer::RecordingThread;
 
 /// Why znodes were deleted.
 pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
@@ -70,8 +63,8 @@ pub struct Recorder {
     retention: Arc<RetentionClock>,
     periods: Arc<Mutex<Periods>>,
     readers: Arc<Semaphore>,
-    /// The recording thread adds up the waits, and the [`Monitor`] saves them.
-    blocked: Mutex<BlockedTime>,
+    /// The recording thread adds up the waits, and the monitor saves them.
+    pub(crate) blocked: Mutex<BlockedTime>,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
     /// Set if the cluster shows a data directory. Earlier revisions then come from there.
@@ -381,7 +374,7 @@ impl Recorder {
     }
 
     /// The time by which saved data expires. Nothing of a data directory does.
-    fn retention_time(&self) -> Timestamp {
+    pub(crate) fn retention_time(&self) -> Timestamp {
         match self.files {
             Some(_) => Timestamp::default(),
             None => self.retention.now(),

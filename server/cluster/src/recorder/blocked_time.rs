@@ -14,7 +14,7 @@ const MAX_SUMS: usize = 100_000;
 const MAX_STEP_MS: i64 = 5_000;
 
 #[derive(Debug, Default)]
-pub(super) struct BlockedTime {
+pub(crate) struct BlockedTime {
     /// `None` while the mirror is not live.
     revision: Option<Arc<Revision>>,
     now: Timestamp,
@@ -33,7 +33,7 @@ struct OpenWait {
 
 impl BlockedTime {
     /// The waiters have not changed until this time.
-    pub(super) fn advance(&mut self, to: Timestamp) {
+    pub(crate) fn advance(&mut self, to: Timestamp) {
         let next_minute = Timestamp(minute_of(self.now).0 + MINUTE_MS);
         if !(0..=MAX_STEP_MS).contains(&to.0.saturating_sub(self.now.0)) {
             self.end_all(self.now);
@@ -47,7 +47,7 @@ impl BlockedTime {
     }
 
     /// Like [`Self::advance`], for a clock that may take long steps. Linear in the number of minutes, if clients wait.
-    pub(super) fn advance_by_minutes(&mut self, to: Timestamp) {
+    pub(crate) fn advance_by_minutes(&mut self, to: Timestamp) {
         while !self.open.is_empty() && minute_of(self.now) < minute_of(to) {
             self.now = Timestamp(minute_of(self.now).0 + MINUTE_MS);
             self.end_all(self.now);
@@ -94,7 +94,7 @@ impl BlockedTime {
     }
 
     /// The sums since the last call, including the waits that continue.
-    pub(super) fn take(&mut self) -> BTreeMap<Timestamp, WaitSums> {
+    pub(crate) fn take(&mut self) -> BTreeMap<Timestamp, WaitSums> {
         self.end_all(self.now);
         self.begin_all(self.now);
         std::mem::take(&mut self.minutes)

@@ -32,11 +32,11 @@ const MAX_SESSIONS_PER_LOCK: usize = 5;
 pub(super) const OTHER_SESSIONS: i64 = 0;
 
 /// Milliseconds by lock and session.
-pub(super) type WaitSums = HashMap<(ZnodePath, i64), u64>;
+pub(crate) type WaitSums = HashMap<(ZnodePath, i64), u64>;
 
 /// How long a session waited for a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Wait {
+pub(crate) struct Wait {
     lock: ZnodePath,
     session: i64,
     /// The host of the client.
@@ -54,7 +54,7 @@ pub struct ContentionQuery {
 }
 
 /// The longest waits, with the addresses that the revision knows.
-pub(super) fn with_clients(sums: WaitSums, revision: &Revision) -> Vec<Wait> {
+pub(crate) fn with_clients(sums: WaitSums, revision: &Revision) -> Vec<Wait> {
     let wait = |((lock, session), blocked_ms)| Wait {
         lock,
         session,
@@ -115,7 +115,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
 }
 
 /// Adds waits to the columns that contain a time. Old columns expire by `retention_time`.
-pub(super) fn save(
+pub(crate) fn save(
     transaction: &Transaction<'_>,
     waits: &[Wait],
     at: Timestamp,
@@ -204,7 +204,7 @@ fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlit
 }
 
 /// The map without hidden locks.
-pub(super) fn contention_map(
+pub(crate) fn contention_map(
     connection: &Connection,
     query: &ContentionQuery,
     now: Timestamp,

@@ -22,7 +22,7 @@ CREATE TABLE IF NOT EXISTS mark (
 ";
 
 /// A mark that has grown replaces its earlier form. Also deletes those that have expired by `retention_time`.
-pub(super) fn save(
+pub(crate) fn save(
     transaction: &Transaction<'_>,
     marks: &[EnsembleMark],
     retention_time: Timestamp,
@@ -46,7 +46,7 @@ pub(super) fn save(
 }
 
 /// The marks that overlap a range, the oldest first.
-pub(super) fn read(
+pub(crate) fn read(
     connection: &Connection,
     from: Timestamp,
     to: Timestamp,

@@ -13,7 +13,7 @@ use super::marks;
 use super::periods::is_damage;
 
 /// How long contention and incidents are kept.
-pub(super) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
+pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
 
 const FILE: &str = "summary.db";
 
@@ -33,7 +33,7 @@ CREATE TABLE IF NOT EXISTS damage (at INTEGER NOT NULL) STRICT;
 ";
 
 #[derive(Debug)]
-pub(super) struct SummaryDatabase {
+pub(crate) struct SummaryDatabase {
     path: PathBuf,
     clock: Clock,
     connection: Mutex<Connection>,
@@ -44,7 +44,7 @@ pub(super) struct SummaryDatabase {
 
 impl SummaryDatabase {
     /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
-    pub(super) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
+    pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
         let opened = open_file(&path).or_else(|error| {
             if is_damage(&error) {
@@ -70,11 +70,11 @@ impl SummaryDatabase {
     }
 
     #[cfg(test)]
-    pub(super) fn for_tests(data_dir: &Path) -> Self {
+    pub(crate) fn for_tests(data_dir: &Path) -> Self {
         Self::open(data_dir, "test", &Clock::new(Default::default)).unwrap()
     }
 
-    pub(super) fn read<T>(
+    pub(crate) fn read<T>(
         &self,
         query: impl Fn(&Connection) -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
@@ -82,7 +82,7 @@ impl SummaryDatabase {
     }
 
     /// Whether a damaged file was replaced since the last call.
-    pub(super) fn take_replaced(&self) -> bool {
+    pub(crate) fn take_replaced(&self) -> bool {
         self.was_replaced.swap(false, Ordering::Relaxed)
     }
 
@@ -102,7 +102,7 @@ impl SummaryDatabase {
     }
 
     /// Returns whether everything was written. Otherwise nothing was.
-    pub(super) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
+    pub(crate) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
         let result = self.run(|connection| {
             let transaction =
                 connection.transaction_with_behavior(TransactionBehavior::Immediate)?;

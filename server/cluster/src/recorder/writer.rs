@@ -43,7 +43,7 @@ const MAX_FILE_GROWTH: i64 = 32 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug)]
-pub(super) struct RecordingThread {
+pub(crate) struct RecordingThread {
     recorder: Arc<Recorder>,
     mirror: Mirror,
     session_info: Demand,
@@ -87,7 +87,7 @@ struct EndedZnode {
 }
 
 impl RecordingThread {
-    pub(super) fn new(
+    pub(crate) fn new(
         recorder: Arc<Recorder>,
         mirror: Mirror,
         session_info: Demand,
@@ -153,7 +153,7 @@ impl RecordingThread {
     }
 
     /// Records the next revision. Without `ends`, the causes of its deletions are inferred a second later.
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         revision: Arc<Revision>,
         ends: Option<&Ends>,
@@ -178,7 +178,7 @@ impl RecordingThread {
     }
 
     /// Writes the queues that have changed since their last sample.
-    pub(super) fn sample_all_queues(&mut self) -> Result<(), Error> {
+    pub(crate) fn sample_all_queues(&mut self) -> Result<(), Error> {
         match &mut self.recording {
             Some(recording) => recording.sample_queues(self.seen_until, 0, usize::MAX),
             None => Ok(()),
@@ -328,7 +328,7 @@ impl RecordingThread {
         }
     }
 
-    pub(super) fn commit(&mut self) -> Result<(), Error> {
+    pub(crate) fn commit(&mut self) -> Result<(), Error> {
         let Some(recording) = &mut self.recording else {
             return Ok(());
         };

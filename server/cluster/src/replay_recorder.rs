@@ -7,13 +7,13 @@ use zooscope_model::Revision;
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::ClockReading;
 
-use super::summary::KEEP_MS;
-use super::writer::RecordingThread;
-use super::{Ends, Monitor, Recorder};
 use crate::demand::Demand;
 use crate::files::{Observer, OpenFilesError, ReplayClock};
 use crate::mirror::Mirror;
 use crate::options::Options;
+use crate::problems::Monitor;
+use crate::recorder::summary::KEEP_MS;
+use crate::recorder::{Ends, Recorder, RecordingThread};
 
 const REVISIONS_PER_COMMIT: u32 = 10_000;
 const QUEUE_SAMPLE_MS: u64 = 10_000;

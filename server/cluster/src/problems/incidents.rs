@@ -11,7 +11,7 @@ use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp,
 use zooscope_system::clock::ClockReading;
 
 use super::incident_record::{IncidentRecord, is_same_kind};
-use super::summary::KEEP_MS;
+use crate::recorder::summary::KEEP_MS;
 
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
@@ -497,8 +497,8 @@ mod tests {
     use zooscope_protocol::problem::ProblemClient;
     use zooscope_protocol::{FindingFact, SessionId};
 
-    use super::super::summary::SummaryDatabase;
     use super::*;
+    use crate::recorder::summary::SummaryDatabase;
 
     struct Simulation {
         incidents: Incidents,

@@ -16,16 +16,15 @@ use zooscope_protocol::{ClusterStatus, Finding, Severity, Timestamp, ZnodePath};
 use zooscope_system::clock::{self, ClockReading};
 use zooscope_system::error_chain;
 
-use super::Recorder;
-use super::contention::{self, ContentionQuery, contention_map};
 use super::incident_record::IncidentRecord;
 use super::incidents::{self, Incidents};
-use super::marks;
-use super::summary::SummaryDatabase;
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
 use crate::mirror::Mirror;
 use crate::options::Options;
+use crate::recorder::contention::{self, ContentionQuery, contention_map};
+use crate::recorder::summary::SummaryDatabase;
+use crate::recorder::{Recorder, marks};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -130,7 +129,7 @@ impl Monitor {
     }
 
     /// Updates the incidents from the revision that is the newest at this time.
-    pub(super) fn sample(&self, revision: &Revision, now: ClockReading) {
+    pub(crate) fn sample(&self, revision: &Revision, now: ClockReading) {
         let mut sampling = self.sampling.lock();
         if revision.info.status != ClusterStatus::Live {
             self.update_incidents(None, now);
@@ -170,7 +169,7 @@ impl Monitor {
         }
     }
 
-    pub(super) fn save_waits(&self, revision: &Revision, retention_time: Timestamp) {
+    pub(crate) fn save_waits(&self, revision: &Revision, retention_time: Timestamp) {
         let minutes = self.recorder.blocked.lock().take();
         for (minute, waits) in minutes {
             let waits = contention::with_clients(waits, revision);

@@ -1,0 +1,8 @@
+//! Problems: the causes of a revision and of the ensemble, followed over time as incidents.
+
+mod incident_record;
+mod incidents;
+mod monitor;
+
+pub use incident_record::IncidentRecord;
+pub use monitor::{IncidentChange, IncidentListener, Monitor};
