@@ -11,7 +11,6 @@ use zooscope_protocol::api::{
     ZnodeValue,
 };
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
-use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::files::ChangePage;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest,
@@ -20,7 +19,7 @@ use zooscope_protocol::history::{
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlan, OperationPlanBody, PlanRequest,
 };
-use zooscope_protocol::problem::{ProblemDetail, ProblemList};
+use zooscope_protocol::problem::ProblemDetail;
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath, Zxid};
@@ -247,10 +246,6 @@ pub(crate) async fn search(
     .await
 }
 
-pub(crate) async fn ensemble(cluster: &str) -> Result<Ensemble> {
-    get(&format!("{}/ensemble", cluster_url(cluster))).await
-}
-
 pub(crate) async fn recorded_period(cluster: &str) -> Result<RecordedPeriod> {
     get(&format!("{}/history", cluster_url(cluster))).await
 }
@@ -341,21 +336,6 @@ pub(crate) async fn incidents(
     let open = open.map(|open| format!("&open={open}")).unwrap_or_default();
     get(&format!(
         "{}/incidents?limit={limit}{open}",
-        cluster_url(cluster)
-    ))
-    .await
-}
-
-/// The open ones first, by harm. Each parameter in `filter` is encoded and starts with `&`.
-pub(crate) async fn problems(
-    cluster: &str,
-    filter: &str,
-    at: Option<Timestamp>,
-    limit: usize,
-) -> Result<ProblemList> {
-    let at = at_parameter(at);
-    get(&format!(
-        "{}/problems?limit={limit}{filter}{at}",
         cluster_url(cluster)
     ))
     .await

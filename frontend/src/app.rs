@@ -160,7 +160,7 @@ fn provide_state() {
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
     provide_context(cluster);
-    provide_context(OpenProblems::follow(router, stream, cluster));
+    provide_context(OpenProblems::follow(router));
 }
 
 fn open_review() -> impl IntoView {

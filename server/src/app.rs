@@ -10,6 +10,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_cluster::zookeeper;
 use zooscope_cluster::{
     ChangeReceiver, ChangesQuery, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
+    Problems,
 };
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
@@ -22,7 +23,7 @@ use zooscope_protocol::files::Certainty;
 use zooscope_protocol::history::{
     ContentionMap, Direction, LockChange, LockTimeline, QueueHistory, RecordedPeriod, RecordingGap,
 };
-use zooscope_protocol::problem::{Cause, CausesQuery};
+use zooscope_protocol::problem::CausesQuery;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::view::{IsLockQuery, Journal, MemberQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
@@ -186,6 +187,21 @@ impl MirroredCluster {
     /// Stops the alerts of an incident until a time; `None` allows them again.
     pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
         self.unredacted.monitor().mute(incident, until);
+    }
+
+    /// Notes an action in the open incidents of its znode. Call it after the outcome is in the audit log.
+    pub fn add_action_to_incidents(&self, path: &ZnodePath) {
+        self.unredacted.monitor().record_action(path);
+    }
+
+    /// Grows whenever the problems may have changed without a new revision.
+    pub fn problems_version(&self) -> u64 {
+        self.unredacted.monitor().version()
+    }
+
+    /// Grows with each sample of the servers.
+    pub fn ensemble_version(&self) -> u64 {
+        self.unredacted.ensemble().version()
     }
 
     /// Adds an action to the list of events.
@@ -546,22 +562,29 @@ impl VisibleCluster {
         Ok(map)
     }
 
-    /// The causes at a time, and whether some may be missing or outdated. Those of the ensemble are known only for the present.
-    pub async fn causes_at(&self, at: Option<Timestamp>) -> (Vec<Cause>, bool) {
-        // Incidents outlive the recording, and an outage is a gap in it.
-        let Ok(revision) = self.revision_at(at).await else {
-            return (Vec::new(), true);
-        };
-
-        let mut causes = revision.get(&CausesQuery);
-        if at.is_some() {
-            return (causes, false);
-        }
+    /// The problems of the newest revision and of the ensemble.
+    pub fn problems(&self) -> Problems {
+        let revision = self.revision();
+        let is_live = revision.get(&StatusQuery).status == ClusterStatus::Live;
 
         let mut ensemble = self.cluster.unredacted.monitor().ensemble_causes();
         ensemble.redact(&self.visibility);
+        let mut causes = revision.get(&CausesQuery);
         causes.extend(ensemble);
-        (causes, self.status().0 != ClusterStatus::Live)
+
+        Problems::present(causes, is_live, self.incidents(), self.now())
+    }
+
+    /// The problems at a time in the past, or the current ones. Of the ensemble, the past has only the incidents.
+    pub async fn problems_at(&self, at: Option<Timestamp>) -> Problems {
+        let Some(at) = at else {
+            return self.problems();
+        };
+
+        // Incidents outlive the recording, and an outage is a gap in it.
+        let revision = self.revision_at(Some(at)).await.ok();
+        let causes = revision.map(|revision| revision.get(&CausesQuery));
+        Problems::past(causes, self.incidents(), at)
     }
 
     /// The incidents, the newest first.

@@ -42,6 +42,7 @@ mod open_files;
 mod plans;
 mod policy;
 mod private_znodes;
+mod problems;
 mod recognition;
 mod reconnect;
 mod release_kazoo;

@@ -15,6 +15,7 @@ use zooscope_protocol::codec::Codec;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
 use crate::auth::start_with_users;
@@ -253,7 +254,7 @@ async fn assert_counts_and_data_are_redacted(vic: &ApiClient, bob: &ApiClient) {
     }
 }
 
-fn views_of_secrets() -> [View; 16] {
+fn views_of_secrets() -> [View; 17] {
     let path = |path: &str| ZnodePath::parse(path).unwrap();
     [
         View::Overview,
@@ -294,10 +295,8 @@ fn views_of_secrets() -> [View; 16] {
             limit: 100,
         },
         View::Waits,
-        View::Findings {
-            code: None,
-            limit: 100,
-        },
+        View::Problems(ProblemFilter::first(100)),
+        View::Ensemble,
         View::Node {
             path: path("/masked/data"),
         },

@@ -1,50 +1,40 @@
-//! The health of ZooKeeper's servers: their page, and a line for the overview. The data is polled over HTTP.
-
-use std::time::Duration;
+//! The health of ZooKeeper's servers: their page, and a line for the overview.
 
 use leptos::prelude::*;
+use zooscope_protocol::View;
 use zooscope_protocol::ensemble::{
     BlindSpot, Ensemble, EnsembleHealth, EnsembleServer, ServerRole,
 };
 
-use crate::api;
 use crate::components::{
     Icon, config_line, dynamic, error_state, figure, finding_list, icon, level_mark, prose,
     section, skeleton, when,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::router::{Page, Router};
-use crate::state::{ConnectionState, Fetch, Stream, use_fetch};
+use crate::state::{Stream, ViewHandle, use_view};
 
-const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// Older samples say nothing about the present.
 const MAX_AGE_MS: u64 = 10_000;
 
 #[derive(Clone, Copy)]
 struct Health {
     stream: Stream,
-    loaded: Fetch<Ensemble>,
+    view: ViewHandle,
 }
 
 impl Health {
     fn follow() -> Self {
-        let router = expect_context::<Router>();
-        let stream = expect_context::<Stream>();
-        let is_connected = move || stream.connection.get() == ConnectionState::Open;
-
-        let loaded = use_fetch(
-            move || is_connected().then(|| router.cluster()),
-            |cluster| async move { api::ensemble(&cluster).await },
-        );
-        loaded.refresh_every(REFRESH_INTERVAL, is_connected);
-
-        Self { stream, loaded }
+        Self {
+            stream: expect_context(),
+            view: use_view(|| View::Ensemble),
+        }
     }
 
     /// `None` without a recent sample. Reactive.
     fn with<T>(self, read: impl FnOnce(&Ensemble) -> T) -> Option<T> {
         let now = self.stream.clock.present();
-        self.loaded.value(|ensemble| {
+        self.view.read_current(|ensemble: &Ensemble| {
             let is_recent = ensemble.at?.millis_until(now) <= MAX_AGE_MS;
             is_recent.then(|| read(ensemble))
         })?
@@ -60,8 +50,8 @@ pub(crate) fn ensemble_page() -> AnyView {
             return untrack(|| details(health));
         }
 
-        match health.loaded.error() {
-            Some(error) => error_state("Could not load the ensemble", error.message()),
+        match health.view.refusal() {
+            Some(error) => error_state("Could not load the ensemble", error),
             None => skeleton(4),
         }
     };

@@ -1,10 +1,9 @@
 //! The overview: problems first, then the most important locks and queues.
 
 use leptos::prelude::*;
-use zooscope_protocol::finding::FindingCount;
 use zooscope_protocol::problem::{HarmLevel, ProblemList, ProblemRow};
 use zooscope_protocol::view::Overview as Summary;
-use zooscope_protocol::{Queue, Severity, View, ZnodePath};
+use zooscope_protocol::{Queue, View, ZnodePath};
 
 use crate::components::{
     Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
@@ -33,7 +32,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let ready = Memo::new(move |_| view.is_ready());
     let deadlocks = view.select(|summary: &Summary| summary.deadlocks.clone());
 
-    // Deadlocks have banners of their own, which come from the stream.
+    // Deadlocks have banners of their own.
     let open_problems = expect_context::<OpenProblems>();
     let worst = Memo::new(move |_| {
         let worst = open_problems.find(|_| true)?;
@@ -140,13 +139,11 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
 
-    // The stream may be ahead of the last poll.
-    let is_harmless = |count: &FindingCount| count.severity == Severity::Info;
+    // A deadlock has its banner before it is confirmed as a problem.
     let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
-        && summary.deadlocks.is_empty()
-        && summary.finding_counts.iter().all(is_harmless);
+        && summary.deadlocks.is_empty();
 
-    let verdict = if has_evidence && !problems.has_failed() {
+    let verdict = if has_evidence {
         no_problems.then_some((Icon::CHECK, "No problems found"))
     } else {
         Some((Icon::WARN, "Current problems are unknown"))

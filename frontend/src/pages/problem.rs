@@ -3,9 +3,9 @@
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
-    CureKind, ProblemClient, ProblemDetail, ProblemRow, ProblemState,
+    CureKind, ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
 };
-use zooscope_protocol::{FindingScope, Permission, Timestamp, ZnodePath};
+use zooscope_protocol::{FindingScope, Permission, Timestamp, View, ZnodePath};
 
 use crate::components::{
     age, cure_button, dynamic, error_state, evidence_links, finding_list, finding_note, footnote,
@@ -18,9 +18,7 @@ use crate::pages::events::event_line;
 use crate::pages::list::detail_head;
 use crate::pages::lock::mark::election_button;
 use crate::router::{MOMENT, Page, Router};
-use crate::state::{
-    Fetch, OpenProblems, PROBLEM_REFRESH_INTERVAL, Permissions, ProblemSource, Toasts, use_fetch,
-};
+use crate::state::{Fetch, OpenProblems, Permissions, Stream, Toasts, use_fetch, use_view};
 use crate::{api, text};
 
 const CLIENTS_IN_ROW: usize = 4;
@@ -36,29 +34,21 @@ const MUTES: [(u32, &str); 5] = [
 pub(super) type ProblemMemo = Memo<Option<ProblemRow>>;
 
 pub(super) fn problem_page(key: String) -> AnyView {
-    let router = expect_context::<Router>();
-    let source = expect_context::<OpenProblems>().source;
-    let key = StoredValue::new(key);
+    let view = use_view(move || View::Problem {
+        key: ProblemKey(key.clone()),
+    });
 
-    let detail = use_fetch(
-        move || source.get(),
-        move |source: ProblemSource| {
-            let key = key.get_value();
-            async move { api::problem(&source.cluster, &key, source.at).await }
-        },
-    );
-    detail.refresh_every(PROBLEM_REFRESH_INTERVAL, move || !router.is_rewound());
-
-    let error = Memo::new(move |_| detail.error().map(|error| error.message()));
-    let problem = Memo::new(move |_| {
-        let problem = detail.last_value(|detail| detail.problem.clone());
-        problem.filter(|_| error.read().is_none())
+    let problem = view.select(|row: &Option<Box<ProblemRow>>| row.as_deref().cloned());
+    let error = Memo::new(move |_| {
+        let is_missing = view.read(Option::<Box<ProblemRow>>::is_none) == Some(true);
+        view.refusal()
+            .or_else(|| is_missing.then(|| text::NO_SUCH_PROBLEM.to_owned()))
     });
     let is_loaded = Memo::new(move |_| problem.read().is_some());
 
     let body = move || match error.get() {
         Some(error) => error_state("Could not load this problem", error),
-        None if is_loaded.get() => untrack(|| problem_body(problem, detail)),
+        None if is_loaded.get() => untrack(|| problem_body(problem)),
         None => skeleton(6),
     };
 
@@ -83,8 +73,36 @@ pub(super) fn problem_page(key: String) -> AnyView {
     .into_any()
 }
 
-fn problem_body(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+/// Loads the incidents with their actions, which are in the audit log. Loads them again when the row shows that they have changed.
+fn fetch_occurrences(problem: ProblemMemo) -> Fetch<ProblemDetail> {
     let router = expect_context::<Router>();
+    let clock = expect_context::<Stream>().clock;
+
+    let key = move || {
+        let problem = problem.read();
+        let problem = problem.as_ref()?;
+        let changes = (
+            problem.incident,
+            problem.until,
+            problem.muted_until,
+            problem.acted_at,
+        );
+        Some((
+            router.cluster(),
+            problem.key.clone(),
+            clock.moment.get(),
+            changes,
+        ))
+    };
+
+    use_fetch(key, |(cluster, key, at, _)| async move {
+        api::problem(&cluster, key.as_str(), at).await
+    })
+}
+
+fn problem_body(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let detail = fetch_occurrences(problem);
 
     let links = move || {
         let problem = problem.read();
@@ -113,6 +131,13 @@ fn problem_body(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     };
 
     let occurrences = move || {
+        if let Some(error) = detail.error() {
+            return Some(error_state(
+                "Could not load the occurrences",
+                error.message(),
+            ));
+        }
+
         detail.last_value(|detail| match detail.incidents.as_slice() {
             [] => footnote("None is recorded yet. Very short problems are not recorded."),
             incidents => {
@@ -126,7 +151,7 @@ fn problem_body(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
         <div class="problem-summary">
             {problem_text(problem)}
             {dynamic(links)}
-            <div class="problem-tools">{cure(problem)} {report_button(problem)} {mute_control(problem, detail)}</div>
+            <div class="problem-tools">{cure(problem)} {report_button(problem)} {mute_control(problem)}</div>
         </div>
         {dynamic(lists)}
         {section("Occurrences", (), dynamic(occurrences))}
@@ -362,7 +387,7 @@ fn report_button(problem: ProblemMemo) -> AnyView {
     guarded_button("problem-copy", "Copy report", || None, copy)
 }
 
-fn mute_control(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+fn mute_control(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let permissions = expect_context::<Permissions>();
@@ -416,7 +441,6 @@ fn mute_control(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
         let cluster = untrack(|| router.cluster());
         toasts.run(async move {
             api::mute_incident(&cluster, id, minutes).await?;
-            detail.refetch();
 
             toasts.show_success(match minutes {
                 0 => "This problem causes alerts again.",

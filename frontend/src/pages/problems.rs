@@ -1,8 +1,9 @@
 //! One row for each cause of problems: the open ones by harm, then those that have ended.
 
 use leptos::prelude::*;
-use zooscope_protocol::FindingCode;
 use zooscope_protocol::problem::{ProblemList, ProblemState};
+use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::{FindingCode, View};
 
 use crate::components::{
     FilterField, Icon, ListState, absence_state, dynamic, error_state, footnote, keyed_rows,
@@ -10,37 +11,27 @@ use crate::components::{
 };
 use crate::pages::list::split_page;
 use crate::pages::problem::{ProblemMemo, cure, problem_page, problem_text};
-use crate::router::{Page, Router, UrlOption, encode};
-use crate::state::{
-    ClusterState, Fetch, OpenProblems, PROBLEM_REFRESH_INTERVAL, ProblemSource, shows_files,
-    use_fetch,
-};
-use crate::{api, text};
+use crate::router::{Page, Router, UrlOption};
+use crate::state::{ClusterState, ViewHandle, shows_files, use_view};
+use crate::text;
 
-const FIRST_ROWS: usize = 50;
-const MAX_ROWS: usize = 500;
+const FIRST_ROWS: u32 = 50;
+const MAX_ROWS: u32 = 500;
 /// Whether the list has only open problems.
 static STATES: [UrlOption<bool>; 2] = [(false, "", "All"), (true, "open", "Open")];
 
 #[component]
 pub(crate) fn Problems() -> impl IntoView {
     let router = expect_context::<Router>();
-    let source = expect_context::<OpenProblems>().source;
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
     let limit = RwSignal::new(FIRST_ROWS);
-    let filter = Memo::new(move |_| filter_query(router));
-    let list = use_fetch(
-        move || Some((source.get()?, filter.get(), limit.get())),
-        |(source, filter, limit): (ProblemSource, String, usize)| async move {
-            api::problems(&source.cluster, &filter, source.at, limit).await
-        },
-    );
-    list.refresh_every(PROBLEM_REFRESH_INTERVAL, move || !router.is_rewound());
+    let filter = Memo::new(move |_| url_filter(router, limit.get()));
+    let list = use_view(move || View::Problems(filter.get()));
 
     let open_count = move || {
         let count = list
-            .value(|list| list.open)
+            .read_current(|list: &ProblemList| list.open)
             .filter(|_| has_evidence.get())?;
         Some(format!("{count} open"))
     };
@@ -76,42 +67,33 @@ pub(crate) fn Problems() -> impl IntoView {
     split_page(page.into_any(), selected, problem_page)
 }
 
-/// The filters in the URL, as parameters of the API. Reactive.
-fn filter_query(router: Router) -> String {
-    let mut query = String::new();
-    if router.option("state", &STATES) {
-        query.push_str("&open=true");
+/// Reactive.
+fn url_filter(router: Router, limit: u32) -> ProblemFilter {
+    ProblemFilter {
+        open: router.option("state", &STATES).then_some(true),
+        code: router.query("code").parse().ok(),
+        query: router.query("q"),
+        ..ProblemFilter::first(limit)
     }
-
-    if let Ok(code) = router.query("code").parse::<FindingCode>() {
-        query.push_str(&format!("&code={code}"));
-    }
-
-    let words = router.query("q");
-    if !words.is_empty() {
-        query.push_str(&format!("&q={}", encode(&words, true)));
-    }
-
-    query
 }
 
-fn problem_list(list: Fetch<ProblemList>, filter: Memo<String>, limit: RwSignal<usize>) -> AnyView {
+fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u32>) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let keys: Memo<Vec<String>> = Memo::new(move |_| {
         let keys = |list: &ProblemList| list.items.iter().map(|row| row.key.to_string()).collect();
-        list.last_value(keys).unwrap_or_default()
+        list.read(keys).unwrap_or_default()
     });
 
     // Old rows may stay while the next ones load. An old empty list proves nothing.
-    let error = Memo::new(move |_| list.error().map(|error| error.message()));
+    let error = Memo::new(move |_| list.refusal());
     let state = Memo::new(move |_| {
-        let is_complete = list.value(|list| !list.incomplete) == Some(true);
+        let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
         let state = match keys.with(Vec::len) {
             0 if !is_complete && cluster.has_evidence.get() => ListState::Loading,
             0 => ListState::Empty,
             _ => ListState::Rows,
         };
-        state.filtered_if(!filter.read().is_empty())
+        state.filtered_if(*filter.read() != ProblemFilter::first(limit.get()))
     });
 
     let row = move |key: String, _| {
@@ -119,14 +101,15 @@ fn problem_list(list: Fetch<ProblemList>, filter: Memo<String>, limit: RwSignal<
         let problem = latest(move || {
             let find =
                 |list: &ProblemList| list.items.iter().find(|row| row.key.0 == own_key).cloned();
-            list.last_value(find)?
+            list.read(find)?
         });
         problem_row(key, problem)
     };
 
     let note = Memo::new(move |_| match cluster.has_evidence.get() {
-        true => (list.value(|list| list.open == 0 && !list.incomplete) == Some(true))
-            .then(|| "No open problems.".to_owned()),
+        true => (list.read_current(|list: &ProblemList| list.open == 0 && !list.incomplete)
+            == Some(true))
+        .then(|| "No open problems.".to_owned()),
         false if shows_files() => Some(text::UNCERTAIN_MOMENT.to_owned()),
         false => Some(text::PROBLEMS_NOT_LIVE.to_owned()),
     });
@@ -147,10 +130,10 @@ fn problem_list(list: Fetch<ProblemList>, filter: Memo<String>, limit: RwSignal<
     .into_any()
 }
 
-fn more_rows(list: Fetch<ProblemList>, limit: RwSignal<usize>) -> AnyView {
+fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
     let rest = Memo::new(move |_| {
         let rest = |list: &ProblemList| (list.total as usize).saturating_sub(list.items.len());
-        list.last_value(rest).unwrap_or(0)
+        list.read(rest).unwrap_or(0)
     });
 
     dynamic(move || match rest.get() {

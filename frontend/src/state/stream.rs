@@ -12,12 +12,14 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
+use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::operation::Operation;
+use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::view::{
-    ChildList, FindingList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList,
-    SessionDetail, SessionList, WaitGraph,
+    ChildList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList, SessionDetail,
+    SessionList, WaitGraph,
 };
 use zooscope_protocol::{
     ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame, SubscriptionId,
@@ -512,7 +514,9 @@ view_content! {
     Sessions: SessionList,
     Session: SessionDetail,
     Waits: WaitGraph,
-    Findings: FindingList,
+    Problems: ProblemList,
+    Problem: Option<Box<ProblemRow>>,
+    Ensemble: Ensemble,
     Node: Option<Box<Node>>,
     Journal: Journal,
     Operations: Vec<Operation>,
@@ -531,11 +535,12 @@ pub(crate) struct ViewHandle {
 #[derive(Clone, Copy)]
 pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
-/// The recorded past has locks, queues and sessions. Other views always show the present.
+/// The recorded past has locks, queues, sessions and problems. Other views always show the present.
 fn has_past(view: &View) -> bool {
     !matches!(
         view,
         View::Status
+            | View::Ensemble
             | View::Children(_)
             | View::Node { .. }
             | View::Journal { .. }
@@ -642,6 +647,17 @@ impl ViewHandle {
     /// Reads the content; `None` until it has arrived. Reactive.
     pub(crate) fn read<C: ViewContent, T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
         self.with(|content| content.and_then(C::of).map(read))
+    }
+
+    /// Like [`Self::read`], but `None` while the content is that of an earlier request, or the connection is lost. Reactive.
+    pub(crate) fn read_current<C: ViewContent, T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
+        let is_current = self.is_connected() && self.shown_id.get() == self.requested_id.get();
+        if is_current { self.read(read) } else { None }
+    }
+
+    /// Reactive.
+    pub(crate) fn is_connected(self) -> bool {
+        self.stream.connection.get() == ConnectionState::Open
     }
 
     /// A part of the content that notifies only when it changes. The default value until the content has arrived.

@@ -28,6 +28,7 @@ pub const ROOT_BLOCKER_HINT: &str =
     "Blocks other clients and waits for no lock itself. Start here.";
 
 // Problems.
+pub const NO_SUCH_PROBLEM: &str = "No problem has this key. Very short problems are not recorded, and others are kept for 14 days.";
 pub const NO_PROBLEMS_BODY: &str =
     "Problems with locks, queues and the ensemble appear here, and stay after they have ended.";
 pub const PROBLEMS_NOT_LIVE: &str =

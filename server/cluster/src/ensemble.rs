@@ -34,6 +34,7 @@ pub struct EnsembleWatcher(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     current: Arc<Ensemble>,
+    sample_count: u64,
     quotas: Vec<Finding>,
     unsaved_marks: Vec<EnsembleMark>,
 }
@@ -42,6 +43,11 @@ impl EnsembleWatcher {
     /// Has no servers before the first answers.
     pub fn current(&self) -> Arc<Ensemble> {
         self.0.lock().current.clone()
+    }
+
+    /// Grows with each new value of [`Self::current`].
+    pub fn version(&self) -> u64 {
+        self.0.lock().sample_count
     }
 
     /// A fault of a server appears after two successive queries, within six seconds. It is gone with the first good answer.
@@ -84,6 +90,7 @@ impl EnsembleWatcher {
 
             let mut state = self.0.lock();
             state.current = Arc::new(ensemble);
+            state.sample_count += 1;
             state.unsaved_marks.extend(marks);
             state.unsaved_marks.truncate(MAX_UNSAVED_MARKS);
         }

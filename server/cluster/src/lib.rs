@@ -18,6 +18,8 @@ pub use ensemble::EnsembleWatcher;
 pub use files::{Files, FilesReader, OpenFilesError};
 pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader};
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
-pub use problems::{IncidentChange, IncidentListener, IncidentRecord, Monitor};
+pub use problems::{
+    IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
+};
 pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
 pub use session_info::{QueryCounts, WATCHES_INTERVAL};

@@ -3,6 +3,8 @@
 mod incident_record;
 mod incidents;
 mod monitor;
+mod rows;
 
 pub use incident_record::IncidentRecord;
 pub use monitor::{IncidentChange, IncidentListener, Monitor};
+pub use rows::{ProblemHistory, Problems};

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
 use crate::operation::Operation;
+use crate::problem::ProblemRow;
 use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
@@ -73,6 +74,13 @@ pub enum Delta {
         append: Vec<Event>,
     },
     Operations(RowChanges<Operation>),
+    /// Changes in a list of problems.
+    Problems {
+        open: u32,
+        total: u32,
+        incomplete: bool,
+        rows: RowChanges<ProblemRow>,
+    },
 }
 
 /// The changes among rows that have a key and an order.
@@ -142,6 +150,12 @@ impl Delta {
             (Content::Operations(a), Content::Operations(b)) => {
                 Some(Self::Operations(RowChanges::between(a, b)))
             }
+            (Content::Problems(a), Content::Problems(b)) => Some(Self::Problems {
+                open: b.open,
+                total: b.total,
+                incomplete: b.incomplete,
+                rows: RowChanges::between(&a.items, &b.items),
+            }),
             _ => None,
         }
     }
@@ -220,19 +234,40 @@ impl Content {
                     append,
                 },
             ) => {
-                journal.dropped = dropped;
-                journal.newest = newest;
-                journal.events.extend(append);
-                let surplus = journal.events.len().saturating_sub(journal.limit as usize);
-                journal.events.drain(..surplus);
+                journal.advance(dropped, newest, append);
             }
             (Self::Operations(operations), Delta::Operations(rows)) => {
                 rows.apply(operations, |a, b| a.id.cmp(&b.id));
+            }
+            (
+                Self::Problems(list),
+                Delta::Problems {
+                    open,
+                    total,
+                    incomplete,
+                    rows,
+                },
+            ) => {
+                list.open = open;
+                list.total = total;
+                list.incomplete = incomplete;
+                rows.apply(&mut list.items, ProblemRow::order);
             }
             _ => return Err(DeltaMismatch),
         }
 
         Ok(())
+    }
+}
+
+impl Journal {
+    fn advance(&mut self, dropped: u64, newest: u64, append: Vec<Event>) {
+        self.dropped = dropped;
+        self.newest = newest;
+        self.events.extend(append);
+
+        let surplus = self.events.len().saturating_sub(self.limit as usize);
+        self.events.drain(..surplus);
     }
 }
 
@@ -317,6 +352,7 @@ macro_rules! keyed_by {
 keyed_by!(path: Lock, Member, HolderRemedies, Queue);
 keyed_by!(name: Item, Child);
 keyed_by!(id: Operation);
+keyed_by!(key: ProblemRow);
 
 impl Row for Session {
     fn key(&self) -> Cow<'_, str> {

@@ -1,5 +1,6 @@
 //! Problems: findings grouped by their cause, ranked by harm, and followed over time.
 
+use std::cmp::{Ordering, Reverse};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -143,6 +144,8 @@ pub struct ProblemRow {
     pub incident: Option<u64>,
     /// Its alerts are muted until this time.
     pub muted_until: Option<Timestamp>,
+    /// When a user last acted on the znodes of its newest incident.
+    pub acted_at: Option<Timestamp>,
 }
 
 /// Answer to `GET /clusters/C/problems`.
@@ -311,6 +314,12 @@ impl Cause {
 }
 
 impl ProblemRow {
+    /// The order of the list: the open ones by harm, then the others, the most recent first.
+    pub fn order(&self, other: &Self) -> Ordering {
+        let rank = |row: &Self| (row.state, Reverse(row.until), Reverse(row.harm));
+        (rank(self), &self.key).cmp(&(rank(other), &other.key))
+    }
+
     /// Whether those of its clients that do not wait are the holders of its lock.
     pub fn has_holders(&self) -> bool {
         // These may have clients that neither hold nor wait.

@@ -6,6 +6,7 @@ mod findings;
 mod list;
 mod locks;
 mod overview;
+mod problems;
 mod queues;
 mod sessions;
 mod waits;
@@ -13,9 +14,10 @@ mod znodes;
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::FindingCode;
+use crate::ensemble::Ensemble;
 use crate::lock::LockSort;
 use crate::operation::Operation;
+use crate::problem::{ProblemKey, ProblemList, ProblemRow};
 use crate::queue::QueueSort;
 use crate::redact::{Reader, Redact};
 use crate::{ClusterInfo, Event, Node, SessionId, ZnodePath};
@@ -24,6 +26,7 @@ pub use findings::{FindingList, FindingsQuery, SeveritiesQuery};
 pub use list::{ListCursor, ListPage, ListQuery, SortedList};
 pub use locks::{IsLockQuery, LockDetail, LockList, LockQuery, LocksQuery, MemberQuery};
 pub use overview::{Overview, OverviewQuery, StatusQuery};
+pub use problems::ProblemFilter;
 pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
@@ -80,13 +83,14 @@ pub enum View {
         session: SessionId,
     },
     Waits,
-    /// The findings, the worst first.
-    Findings {
-        /// Only those with this code; `None` for all.
-        code: Option<FindingCode>,
-        /// The maximum number of findings, up to [`View::MAX_ROWS`].
-        limit: u32,
+    /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
+    Problems(ProblemFilter),
+    /// One problem. The key of a symptom leads to its cause.
+    Problem {
+        key: ProblemKey,
     },
+    /// The health of the servers. It also changes while ZooKeeper is down.
+    Ensemble,
     /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
     Node {
         path: ZnodePath,
@@ -116,7 +120,9 @@ impl View {
             | Self::Queue { path, .. }
             | Self::Node { path }
             | Self::Children(ChildRange { path, .. }) => Some(path),
-            Self::Journal { path, .. } => path.as_ref(),
+            Self::Journal { path, .. } | Self::Problems(ProblemFilter { path, .. }) => {
+                path.as_ref()
+            }
             Self::Status
             | Self::Overview
             | Self::Locks { .. }
@@ -124,7 +130,8 @@ impl View {
             | Self::Sessions { .. }
             | Self::Session { .. }
             | Self::Waits
-            | Self::Findings { .. }
+            | Self::Problem { .. }
+            | Self::Ensemble
             | Self::Operations { .. } => None,
         }
     }
@@ -138,13 +145,15 @@ impl View {
             | Self::Queue { limit, .. }
             | Self::Children(ChildRange { limit, .. })
             | Self::Sessions { limit, .. }
-            | Self::Findings { limit, .. }
+            | Self::Problems(ProblemFilter { limit, .. })
             | Self::Journal { limit, .. } => *limit = max_rows,
             Self::Status
             | Self::Overview
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits
+            | Self::Problem { .. }
+            | Self::Ensemble
             | Self::Node { .. }
             | Self::Operations { .. } => {}
         }
@@ -167,7 +176,10 @@ pub enum Content {
     Sessions(SessionList),
     Session(SessionDetail),
     Waits(WaitGraph),
-    Findings(FindingList),
+    Problems(ProblemList),
+    /// `None` if no problem has the key.
+    Problem(Option<Box<ProblemRow>>),
+    Ensemble(Box<Ensemble>),
     /// `None` if the znode does not exist.
     Node(Option<Box<Node>>),
     Journal(Journal),
@@ -188,10 +200,13 @@ impl Redact for Content {
             Self::Sessions(list) => list.redact(reader),
             Self::Session(detail) => detail.redact(reader),
             Self::Waits(graph) => graph.redact(reader),
-            Self::Findings(list) => list.redact(reader),
             Self::Node(node) => node.redact(reader),
-            // Not part of a revision. The journal and the store of operations redact these themselves.
-            Self::Journal(_) | Self::Operations(_) => {}
+            // Not part of a revision. Their sources redact them.
+            Self::Problems(_)
+            | Self::Problem(_)
+            | Self::Ensemble(_)
+            | Self::Journal(_)
+            | Self::Operations(_) => {}
         }
     }
 }

@@ -262,7 +262,7 @@ mod tests {
     use zooscope_model::{Record, Tree};
     use zooscope_protocol::lock::LockSort;
     use zooscope_protocol::queue::QueueSort;
-    use zooscope_protocol::view::{ChildPageQuery, ListQuery, LocksQuery};
+    use zooscope_protocol::view::{ChildPageQuery, FindingsQuery, ListQuery, LocksQuery};
     use zooscope_protocol::{
         ChildRange, ClusterInfo, ClusterStatus, Content, SessionId, Stat, Timestamp, View, Zxid,
     };
@@ -376,10 +376,6 @@ mod tests {
                 limit: all,
             },
             View::Waits,
-            View::Findings {
-                code: None,
-                limit: all,
-            },
         ];
         views.extend((1..5).map(|session| View::Session {
             session: SessionId(session),
@@ -403,7 +399,7 @@ mod tests {
     }
 
     /// Finds hidden names and data, as text and in base64. Paths that the view itself names don't count.
-    fn leak(content: &Content) -> Option<&'static str> {
+    fn leak(content: &impl serde::Serialize) -> Option<&'static str> {
         let text = serde_json::to_string(content).unwrap();
         ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"]
             .into_iter()
@@ -430,6 +426,9 @@ mod tests {
                     prop_assert_eq!(leak(&content), None, "{:?}: {:?}", view, content);
                     prop_assert_eq!(content, scratch.get(&view));
                 }
+
+                let findings = visible.get(&FindingsQuery { code: None, limit: usize::MAX });
+                prop_assert_eq!(leak(&findings), None, "{:?}", findings);
 
                 let list = ListQuery::first("canary", LockSort::Path, 1);
                 let found = visible.get(&LocksQuery { list, max_holders: 0, max_waiters: 0 });

@@ -563,8 +563,9 @@ async fn record_verdict(
     let outcome = AuditOutcome::from(outcome);
     app.metrics.count_action(entry, outcome);
 
-    for path in event_paths(entry, plan) {
-        cluster.record_action(path, event_note(entry, Some(outcome)));
+    let paths = event_paths(entry, plan);
+    for path in &paths {
+        cluster.record_action(path.clone(), event_note(entry, Some(outcome)));
     }
 
     let skipped = verdict.iter().flat_map(|commit| &commit.skipped);
@@ -572,6 +573,10 @@ async fn record_verdict(
     app.audit
         .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
         .await;
+
+    for path in &paths {
+        cluster.add_action_to_incidents(path);
+    }
 }
 
 /// Finds out the outcomes of actions that were interrupted by a crash of the server.

@@ -21,7 +21,7 @@ use zooscope_protocol::{Event, EventKind, Finding, Timestamp, ZnodePath};
 use zooscope_system::error_chain;
 
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
-use super::{Problem, problems, report};
+use super::{Problem, report};
 use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::audit::{
@@ -88,14 +88,10 @@ pub(super) async fn get(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     if accepts(&headers, "text/markdown") {
-        let record = find(&context, &id).ok_or_else(unknown_incident)?;
-        let (mut causes, _) = context.visible().causes_at(None).await;
-        causes.retain(|cause| record.until.is_none() && cause.key() == record.key());
-
-        let records = vec![record];
-        let problem = problems::rows(causes, &records, None).pop();
-        let problem = problem.ok_or_else(unknown_incident)?;
-        return Ok(report::respond(&context, problem, records, None).await);
+        let id = id.parse().map_err(|_| unknown_incident())?;
+        let history = context.visible().problems().find_incident(id);
+        let history = history.ok_or_else(unknown_incident)?;
+        return Ok(report::respond(&context, history, None).await);
     }
 
     Ok(Json(incident(&context, &id).await?).into_response())

@@ -1,11 +1,10 @@
 //! The report for a post-mortem, in Markdown. It combines a problem, its incidents, the timelines of its locks and the audit log.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use zooscope_cluster::IncidentRecord;
+use zooscope_cluster::ProblemHistory;
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::history::{ContenderEnd, Incident, LockTimeline, RecordedContender};
@@ -35,13 +34,15 @@ struct Report {
     timelines: Vec<LockTimeline>,
 }
 
-/// `records` are the incidents of the problem, the newest first.
 pub(super) async fn respond(
     context: &ClusterContext,
-    problem: ProblemRow,
-    records: Vec<Arc<IncidentRecord>>,
+    history: ProblemHistory,
     at: Option<Timestamp>,
 ) -> Response {
+    let ProblemHistory {
+        row: problem,
+        records,
+    } = history;
     let now = at.unwrap_or_else(|| context.visible().now());
     let end = problem.until.unwrap_or(now);
     let start = problem

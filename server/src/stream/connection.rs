@@ -22,10 +22,13 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, tungstenite};
-use zooscope_cluster::{ChangeReceiver, MirrorStats};
+use zooscope_cluster::{ChangeReceiver, MirrorStats, Problems};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
-use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
+use zooscope_protocol::problem::ProblemKey;
+use zooscope_protocol::{
+    Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
+};
 use zooscope_system::error_chain;
 
 use super::flow_control::FlowControl;
@@ -36,7 +39,7 @@ use super::update_interval::UpdateInterval;
 use super::{Streams, acquire_stream};
 use crate::access::Principal;
 use crate::actions::Actions;
-use crate::app::{App, MirroredCluster};
+use crate::app::{App, MirroredCluster, VisibleCluster};
 use crate::{VERSION, clock};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -78,7 +81,8 @@ impl ViewSource for UserViews<'_> {
             ));
         }
 
-        let visible = self.app.visible(self.app.cluster(cluster)?, self.principal);
+        let mirrored = self.app.cluster(cluster)?;
+        let visible = self.app.visible(mirrored, self.principal);
         if let View::Journal { path, limit } = view {
             let journal = visible.latest_events(path.as_ref(), *limit);
             return Some((
@@ -88,8 +92,28 @@ impl ViewSource for UserViews<'_> {
         }
 
         let revision = visible.revision();
-        let (id, shared) = self.cache.get(cluster, view, &revision, self.max_age);
-        if id < revision.id() {
+        let newest = match view {
+            // Both numbers only grow, so the sum changes whenever one of them does.
+            View::Problems(_) | View::Problem { .. } => {
+                RevisionId(revision.id().0 + mirrored.problems_version())
+            }
+            View::Ensemble => RevisionId(mirrored.ensemble_version()),
+            _ => revision.id(),
+        };
+        let content = || match view {
+            View::Problems(filter) => Content::Problems(visible.problems().list(filter)),
+            View::Problem { key } => problem_content(visible.problems(), key),
+            View::Ensemble => Content::Ensemble(Box::new(visible.ensemble())),
+            _ => revision.get(view),
+        };
+
+        let key = (
+            cluster.to_owned(),
+            revision.visibility().clone(),
+            view.clone(),
+        );
+        let (id, shared) = self.cache.get(key, newest, self.max_age, content);
+        if id < newest {
             self.stale.set(true);
         }
         Some((id, shared))
@@ -100,6 +124,29 @@ impl ViewSource for UserViews<'_> {
         matches!(view, View::Operations { .. })
             .then(|| self.actions.change_count().wrapping_add(policy_version))
     }
+}
+
+fn problem_content(problems: Problems, key: &ProblemKey) -> Content {
+    Content::Problem(problems.find(key).map(|history| Box::new(history.row)))
+}
+
+/// Problems are not refused for a moment without a recording, because their incidents are still known.
+async fn past_content(
+    cluster: VisibleCluster,
+    view: &View,
+    at: Timestamp,
+) -> Result<(RevisionId, Content), Refusal> {
+    let at = Some(at);
+    let content = match view {
+        View::Problems(filter) => Content::Problems(cluster.problems_at(at).await.list(filter)),
+        View::Problem { key } => problem_content(cluster.problems_at(at).await, key),
+        _ => {
+            let revision = cluster.revision_at(at).await?;
+            return Ok((revision.id(), revision.get(view)));
+        }
+    };
+
+    Ok((RevisionId::default(), content))
 }
 
 /// Why a connection ends.
@@ -341,16 +388,12 @@ impl Connection<'_> {
                 continue;
             };
 
-            let app = self.app;
-            let principal = self.principal;
+            let visible = self.app.visible(cluster, self.principal);
 
             // Boxed, because this large future would otherwise take memory in every connection.
-            match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await })
-                .await
-            {
-                Ok(revision) => {
-                    let view = SharedView::new(revision.get(&view), None);
-                    let revision = revision.id();
+            match Box::pin(past_content(visible, &view, at)).await {
+                Ok((revision, content)) => {
+                    let view = SharedView::new(content, None);
                     self.send_updates(&[Update::Snapshot { id, revision, view }])
                         .await?;
                 }

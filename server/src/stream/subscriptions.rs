@@ -10,6 +10,7 @@ use tokio::time::{Duration, Instant};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal, StreamRefusal};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{
     ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
     ZnodePath,
@@ -17,7 +18,6 @@ use zooscope_protocol::{
 use zooscope_system::error_chain;
 
 use crate::access::Visibility;
-use crate::access::visibility::VisibleRevision;
 
 pub(super) trait ViewSource {
     /// Returns the newest content of a view, or `None` if there is no such cluster.
@@ -274,7 +274,7 @@ pub(super) struct ViewCache {
 }
 
 /// The string is the name of the cluster.
-type ViewKey = (String, Arc<Visibility>, View);
+pub(super) type ViewKey = (String, Arc<Visibility>, View);
 
 #[derive(Debug)]
 struct CachedView {
@@ -287,20 +287,14 @@ impl ViewCache {
     /// If there are more, all are dropped and computed again.
     const MAX_VIEWS: usize = 1_024;
 
-    /// Returns the view at this revision, or at an earlier one if it was computed within `max_age`.
+    /// Returns the view at the revision `id`, or at an earlier one if it was computed within `max_age`.
     pub(super) fn get(
         &self,
-        cluster: &str,
-        view: &View,
-        revision: &VisibleRevision,
+        key: ViewKey,
+        id: RevisionId,
         max_age: Duration,
+        content: impl FnOnce() -> Content,
     ) -> (RevisionId, Arc<SharedView>) {
-        let key = (
-            cluster.to_owned(),
-            revision.visibility().clone(),
-            view.clone(),
-        );
-        let id = revision.id();
         let now = Instant::now();
         if let Some(cached) = self.views.lock().get(&key)
             && (cached.revision == id || now.duration_since(cached.created_at) < max_age)
@@ -308,7 +302,7 @@ impl ViewCache {
             return (cached.revision, cached.view.clone());
         }
 
-        let content = revision.get(view);
+        let content = content();
         let mut views = self.views.lock();
         if views.len() >= Self::MAX_VIEWS {
             views.clear();
@@ -414,7 +408,7 @@ const MAX_QUERY_BYTES: usize = 1_000;
 fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(), Refusal> {
     let is_recorded = match view {
         View::Children(_) | View::Node { .. } => shows_files,
-        View::Journal { .. } | View::Operations { .. } => false,
+        View::Ensemble | View::Journal { .. } | View::Operations { .. } => false,
         _ => true,
     };
     if at.is_some() && !is_recorded {
@@ -430,8 +424,8 @@ fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(),
         View::Locks { limit, query, .. }
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
+        | View::Problems(ProblemFilter { limit, query, .. })
         | View::Sessions { limit, query } => (*limit, query.as_str()),
-        View::Findings { limit, .. } => (*limit, ""),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
         View::Status
@@ -439,6 +433,8 @@ fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(),
         | View::Lock { .. }
         | View::Session { .. }
         | View::Waits
+        | View::Problem { .. }
+        | View::Ensemble
         | View::Node { .. } => (1, ""),
     };
     if !(1..=View::MAX_ROWS).contains(&limit) {

@@ -38,6 +38,9 @@ pub struct IncidentRecord {
     /// Whether it has ended, but its receivers were not told yet, because it flaps.
     #[serde(default)]
     pub is_resolution_withheld: bool,
+    /// When a user last acted on its znodes.
+    #[serde(default)]
+    pub acted_at: Option<Timestamp>,
 }
 
 impl IncidentRecord {
@@ -58,6 +61,7 @@ impl IncidentRecord {
             announced_as: None,
             is_flapping: false,
             is_resolution_withheld: false,
+            acted_at: None,
         };
 
         record.observe(cause);

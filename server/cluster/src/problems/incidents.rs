@@ -47,6 +47,8 @@ pub(super) struct Incidents {
     withheld: BTreeSet<u64>,
     /// Incidents that were changed or removed since the last save.
     unsaved: BTreeSet<u64>,
+    /// Grows whenever an incident may have changed.
+    version: u64,
 }
 
 /// An alert that is due, with the contents of the previous one.
@@ -116,6 +118,8 @@ impl Incidents {
     /// Opens, changes and closes incidents. Unless the mirror `is_live`, there are only the ensemble's causes, and other incidents stay
     /// as they are.
     pub(super) fn update(&mut self, causes: &[Cause], is_live: bool, now: ClockReading) {
+        self.version += 1;
+
         // An earlier version has opened one incident for each finding, so a key may have several.
         let mut by_key: HashMap<ProblemKey, Vec<u64>> = HashMap::new();
         for record in self.open_records() {
@@ -385,7 +389,28 @@ impl Incidents {
         if let Some(record) = self.records.get_mut(&id) {
             Arc::make_mut(record).muted_until = until;
             self.unsaved.insert(id);
+            self.version += 1;
         }
+    }
+
+    /// Notes an action in the open incidents at or above its znode.
+    pub(super) fn record_action(&mut self, path: &ZnodePath, now: Timestamp) {
+        let is_affected = |record: &&mut Arc<IncidentRecord>| {
+            let mut paths = record.findings().flat_map(Finding::paths);
+            paths.any(|own| path.is_within(own))
+        };
+
+        for id in self.open.keys() {
+            if let Some(record) = self.records.get_mut(id).filter(is_affected) {
+                Arc::make_mut(record).acted_at = Some(now);
+                self.unsaved.insert(*id);
+                self.version += 1;
+            }
+        }
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.version
     }
 
     /// All incidents, the newest first.

@@ -235,6 +235,18 @@ impl Monitor {
         self.incidents.lock().mute(incident, until);
     }
 
+    /// Notes an action of a user in the open incidents of its znode. Call it after the outcome is in the audit log.
+    pub fn record_action(&self, path: &ZnodePath) {
+        let now = self.mirror.clock().now();
+        self.incidents.lock().record_action(path, now);
+    }
+
+    /// Grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.
+    pub fn version(&self) -> u64 {
+        let incidents = self.incidents.lock().version();
+        incidents + self.ensemble.version()
+    }
+
     fn save_marks(&self) {
         let changed = self.ensemble.take_marks();
         if !changed.is_empty() {

@@ -1,9 +1,10 @@
 //! Turns the view in a frame of the stream into a query, and its answer into the content of a frame.
 
+use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    FindingsQuery, ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery,
-    QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery,
+    ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery, QueueQuery,
+    SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery,
 };
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
@@ -65,13 +66,12 @@ impl Query for View {
                 Content::Session(SessionQuery(*session).answer(revision, reader))
             }
             Self::Waits => Content::Waits(WaitsQuery.answer(revision, reader)),
-            Self::Findings { code, limit } => {
-                let query = FindingsQuery {
-                    code: *code,
-                    limit: *limit as usize,
-                };
-                Content::Findings(query.answer(revision, reader))
-            }
+            Self::Problems(_) => Content::Problems(ProblemList {
+                incomplete: true,
+                ..ProblemList::default()
+            }),
+            Self::Problem { .. } => Content::Problem(None),
+            Self::Ensemble => Content::Ensemble(Box::default()),
             Self::Children(range) => Content::Children(range.answer(revision, reader)),
             Self::Node { path } => {
                 Content::Node(NodeQuery(path).answer(revision, reader).map(Box::new))

@@ -303,10 +303,6 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
             session: SessionId(1),
         },
         View::Waits,
-        View::Findings {
-            code: None,
-            limit: 50,
-        },
     ]
 }
 

@@ -201,17 +201,13 @@ fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
     let mut answers: Vec<Value> = actions(revision).iter().map(answer).collect();
 
     let visible = VisibleRevisions::default().get(revision.clone(), reader);
-    let findings = View::Findings {
+    let findings = zooscope_protocol::view::FindingsQuery {
         code: None,
-        limit: u32::MAX,
+        limit: usize::MAX,
     };
     let locks = LOCKS.map(|lock| View::Lock { path: at(lock) });
-    answers.extend(
-        locks
-            .iter()
-            .chain([&findings])
-            .map(|view| json!(visible.get(view))),
-    );
+    answers.extend(locks.iter().map(|view| json!(visible.get(view))));
+    answers.push(json!(visible.get(&findings)));
 
     Value::Array(answers)
 }

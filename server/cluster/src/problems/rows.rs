@@ -1,0 +1,367 @@
+//! Joins the causes of one moment with their incidents, to one row for each problem.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use zooscope_protocol::problem::{
+    Cause, HarmLevel, ProblemKey, ProblemList, ProblemRow, ProblemState,
+};
+use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::{Finding, Timestamp};
+
+use super::incident_record::IncidentRecord;
+
+/// The problems of a cluster at one moment. Redact causes and incidents first, because rows and counts are made from them.
+#[derive(Debug)]
+pub struct Problems {
+    causes: Vec<Cause>,
+    /// The newest first.
+    records: Vec<Arc<IncidentRecord>>,
+    is_complete: bool,
+    moment: Moment,
+}
+
+/// One problem with its incidents.
+#[derive(Debug)]
+pub struct ProblemHistory {
+    pub row: ProblemRow,
+    /// The open one first, then by their end. At most 100.
+    pub records: Vec<Arc<IncidentRecord>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Moment {
+    time: Timestamp,
+    is_past: bool,
+}
+
+impl Problems {
+    /// Unless the mirror `is_live`, causes may be missing or outdated. `records` has the newest first.
+    pub fn present(
+        causes: Vec<Cause>,
+        is_live: bool,
+        records: Vec<Arc<IncidentRecord>>,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            causes,
+            records,
+            is_complete: is_live,
+            moment: Moment {
+                time: now,
+                is_past: false,
+            },
+        }
+    }
+
+    /// `causes` is `None` if the moment was not recorded. `records` are those of the present, the newest first.
+    pub fn past(
+        causes: Option<Vec<Cause>>,
+        records: Vec<Arc<IncidentRecord>>,
+        at: Timestamp,
+    ) -> Self {
+        Self {
+            is_complete: causes.is_some(),
+            causes: causes.unwrap_or_default(),
+            records: records_at(records, at),
+            moment: Moment {
+                time: at,
+                is_past: true,
+            },
+        }
+    }
+
+    /// Each row has at most 20 clients.
+    pub fn list(mut self, filter: &ProblemFilter) -> ProblemList {
+        const MAX_CLIENTS: usize = 20;
+
+        // Every page follows the open problems, and most incidents belong to others.
+        if filter.open == Some(true) {
+            let unended = self.records.iter().filter(|record| record.until.is_none());
+            let causes = self.causes.iter().map(Cause::key);
+            let keys: HashSet<ProblemKey> =
+                causes.chain(unended.map(|record| record.key())).collect();
+            self.records.retain(|record| keys.contains(&record.key()));
+        }
+
+        let mut items = rows(self.causes, &self.records, self.moment);
+        let open = items
+            .iter()
+            .filter(|row| row.state == ProblemState::Open)
+            .count();
+        items.retain(|row| filter.matches(row));
+        let total = items.len();
+
+        items.truncate(filter.limit as usize);
+        for row in &mut items {
+            row.clients.truncate(MAX_CLIENTS);
+        }
+
+        ProblemList {
+            open: u32::try_from(open).unwrap_or(u32::MAX),
+            total: u32::try_from(total).unwrap_or(u32::MAX),
+            incomplete: !self.is_complete,
+            items,
+        }
+    }
+
+    /// The problem with this key, or the one of which it has become a symptom.
+    pub fn find(mut self, key: &ProblemKey) -> Option<ProblemHistory> {
+        let key = absorbing_key(key, &self.causes, &self.records).unwrap_or_else(|| key.clone());
+        self.causes.retain(|cause| cause.key() == key);
+        self.records.retain(|record| record.key() == key);
+
+        self.into_history()
+    }
+
+    /// One incident, as if its problem had no others.
+    pub fn find_incident(mut self, id: u64) -> Option<ProblemHistory> {
+        self.records.retain(|record| record.id == id);
+        let record = self.records.first()?;
+        self.causes
+            .retain(|cause| record.until.is_none() && cause.key() == record.key());
+
+        self.into_history()
+    }
+
+    fn into_history(mut self) -> Option<ProblemHistory> {
+        const MAX_INCIDENTS: usize = 100;
+
+        let row = rows(self.causes, &self.records, self.moment).pop()?;
+        self.records.sort_by_key(|record| recency(record));
+        self.records.truncate(MAX_INCIDENTS);
+
+        Some(ProblemHistory {
+            row,
+            records: self.records,
+        })
+    }
+}
+
+/// The problem of which a key has become a symptom, so that the link in its alert still works. `None` if it has a row of its own.
+fn absorbing_key(
+    key: &ProblemKey,
+    causes: &[Cause],
+    records: &[Arc<IncidentRecord>],
+) -> Option<ProblemKey> {
+    let is_cause = causes.iter().any(|cause| cause.key() == *key);
+    if is_cause || records.iter().any(|record| record.key() == *key) {
+        return None;
+    }
+
+    let has_key = |finding: &Finding| ProblemKey::of(finding) == *key;
+    let cause = causes.iter().find(|cause| cause.findings().any(has_key));
+    let record = records.iter().find(|record| record.findings().any(has_key));
+    cause.map(Cause::key).or_else(|| Some(record?.key()))
+}
+
+/// Sorts open incidents first, then by their end. One that began as a wait may have a lower number than an earlier one.
+fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
+    (record.until.is_some(), Reverse(record.until))
+}
+
+/// The incidents as they were at a time in the past.
+fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<IncidentRecord>> {
+    records.retain(|record| record.since <= at);
+    for record in records.iter_mut().filter(|record| record.until > Some(at)) {
+        Arc::make_mut(record).until = None;
+    }
+    records
+}
+
+/// One row for each key, in the order of the list. `records` has the newest first.
+fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> Vec<ProblemRow> {
+    let mut by_key: BTreeMap<ProblemKey, Vec<&IncidentRecord>> = BTreeMap::new();
+    for record in records {
+        by_key.entry(record.key()).or_default().push(record);
+    }
+
+    for records in by_key.values_mut() {
+        records.sort_by_key(|record| recency(record));
+    }
+
+    let absorbed: HashSet<ProblemKey> = causes.iter().flat_map(Cause::absorbed_keys).collect();
+    let mut rows = Vec::new();
+    for cause in causes {
+        let records = by_key.remove(&cause.key()).unwrap_or_default();
+        rows.push(row(cause, ProblemState::Open, &records, moment));
+    }
+
+    for (key, records) in by_key {
+        let newest = records[0];
+        let state = match newest.until {
+            Some(_) => ProblemState::Resolved,
+            // It is a symptom in another row.
+            None if absorbed.contains(&key) => continue,
+            // The recording has neither the samples of the ensemble nor the servers' watches.
+            None if moment.is_past => ProblemState::Open,
+            None => ProblemState::Unconfirmed,
+        };
+        rows.push(row(recorded_cause(newest), state, &records, moment));
+    }
+
+    rows.sort_by(ProblemRow::order);
+    rows
+}
+
+fn recorded_cause(record: &IncidentRecord) -> Cause {
+    let mut cause = Cause::alone(record.finding.clone());
+    cause.clients.clone_from(&record.clients);
+    cause.clients.sort_by_key(|client| client.is_waiter);
+
+    // Earlier versions have saved no harm.
+    if record.harm.level != HarmLevel::None {
+        cause.harm = record.harm;
+    }
+    cause
+}
+
+fn row(
+    cause: Cause,
+    state: ProblemState,
+    records: &[&IncidentRecord],
+    moment: Moment,
+) -> ProblemRow {
+    let is_open = state == ProblemState::Open;
+    let newest = records.first();
+    // An open problem is no incident in its first seconds, nor while it is only an info.
+    let current = newest.filter(|record| !is_open || record.until.is_none());
+    let count = records.len() + usize::from(current.is_none());
+
+    let sentence = if is_open {
+        cause.finding.statement.to_string()
+    } else {
+        cause.finding.past_sentence()
+    };
+
+    ProblemRow {
+        key: cause.key(),
+        state,
+        title: cause.finding.title(),
+        sentence,
+        finding: cause.finding,
+        symptoms: cause.symptoms,
+        harm: cause.harm,
+        clients: cause.clients,
+        cure: cause.cure,
+        count: u32::try_from(count).unwrap_or(u32::MAX),
+        first_since: records.iter().map(|record| record.since).min(),
+        since: current.map(|record| record.since),
+        until: current.and_then(|record| record.until),
+        incident: newest.map(|record| record.id),
+        muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
+        acted_at: newest.and_then(|record| record.acted_at),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::fact::Client;
+    use zooscope_protocol::{FindingFact, FindingScope, Severity, ZnodePath};
+
+    use super::*;
+
+    const NOW: Moment = Moment {
+        time: Timestamp(100),
+        is_past: false,
+    };
+
+    fn wait(lock: &str, waiter: &str, severity: Severity) -> Cause {
+        let lock = ZnodePath::parse(lock).unwrap();
+        let fact = FindingFact::WaitingLong {
+            waiter: Client::new(&lock, Some(waiter), None),
+            since: Timestamp(0),
+            may_be_election: false,
+        };
+
+        let about = FindingScope::Lock(lock);
+        Cause::alone(Finding::new(fact, severity, about, Vec::new()))
+    }
+
+    fn record(id: u64, lock: &str, since: i64, until: Option<i64>) -> Arc<IncidentRecord> {
+        let cause = wait(lock, "old", Severity::Critical);
+        Arc::new(IncidentRecord {
+            until: until.map(Timestamp),
+            ..IncidentRecord::new(id, &cause, Timestamp(since))
+        })
+    }
+
+    fn summary(rows: &[ProblemRow]) -> Vec<String> {
+        let line = |row: &ProblemRow| format!("{} {} {}", row.key, row.state, row.count);
+        rows.iter().map(line).collect()
+    }
+
+    #[test]
+    fn each_key_has_one_row_with_current_facts() {
+        let records = [
+            record(6, "/behind", 60, None),
+            record(5, "/gone", 50, None),
+            record(4, "/again", 40, None),
+            record(3, "/over", 30, Some(35)),
+            record(2, "/young", 20, Some(25)),
+            record(1, "/again", 10, Some(15)),
+        ];
+        let mut young = wait("/young", "new", Severity::Critical);
+        young.symptoms = vec![wait("/behind", "new", Severity::Warn).finding];
+        let causes = vec![wait("/again", "new", Severity::Warn), young];
+
+        let rows = rows(causes, &records, NOW);
+        assert_eq!(
+            summary(&rows),
+            [
+                "lock:/young open 2",
+                "lock:/again open 2",
+                "lock:/gone unconfirmed 1",
+                "lock:/over resolved 1"
+            ]
+        );
+        assert_eq!((rows[0].since, rows[0].until), (None, None));
+        assert_eq!(
+            (rows[1].first_since, rows[1].since),
+            (Some(Timestamp(10)), Some(Timestamp(40)))
+        );
+        assert!(rows[1].sentence.starts_with("new has been waiting"));
+        assert_eq!(rows[3].sentence, "old waited a long time for this lock.");
+    }
+
+    #[test]
+    fn key_of_a_symptom_leads_to_its_cause() {
+        let behind = wait("/behind", "new", Severity::Warn);
+        let key = behind.key();
+        let mut root = wait("/root", "new", Severity::Critical);
+        root.symptoms = vec![behind.finding];
+
+        let expected = Some(root.key());
+        let recorded = [Arc::new(IncidentRecord::new(1, &root, Timestamp(0)))];
+        let causes = [root];
+        assert_eq!(absorbing_key(&key, &causes, &[]), expected);
+        assert_eq!(absorbing_key(&key, &[], &recorded), expected);
+
+        let own = [record(2, "/behind", 10, Some(15))];
+        assert_eq!(absorbing_key(&key, &causes, &own), None);
+    }
+
+    #[test]
+    fn row_shows_the_incident_that_ended_last() {
+        let records = [record(2, "/l", 20, Some(25)), record(1, "/l", 10, Some(40))];
+        let rows = rows(Vec::new(), &records, NOW);
+        assert_eq!(rows[0].until, Some(Timestamp(40)));
+    }
+
+    #[test]
+    fn past_has_the_incidents_of_its_time() {
+        let records = vec![
+            record(3, "/later", 30, None),
+            record(2, "/then", 20, Some(25)),
+            record(1, "/before", 10, Some(15)),
+        ];
+
+        let problems = Problems::past(Some(Vec::new()), records, Timestamp(22));
+        let rows = problems.list(&ProblemFilter::first(10)).items;
+        assert_eq!(
+            summary(&rows),
+            ["lock:/then open 1", "lock:/before resolved 1"]
+        );
+    }
+}
