@@ -14,6 +14,7 @@ use zooscope_cluster::{
 };
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
+use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditKind, JournalPage};
 use zooscope_protocol::ensemble::Ensemble;
@@ -192,6 +193,13 @@ impl MirroredCluster {
     /// Notes an action in the open incidents of its znode. Call it after the outcome is in the audit log.
     pub fn add_action_to_incidents(&self, path: &ZnodePath) {
         self.unredacted.monitor().record_action(path);
+    }
+
+    /// Notes who has deleted a znode, in case it is that of a problem's culprit. `user` is `None` without authentication.
+    pub fn add_release_to_incidents(&self, znode: &ExpectedZnode, user: Option<&str>) {
+        self.unredacted
+            .monitor()
+            .record_release(&znode.path, znode.czxid, user);
     }
 
     /// Grows whenever the problems may have changed without a new revision.

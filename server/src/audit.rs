@@ -83,12 +83,16 @@ impl From<AuditError> for Refusal {
     }
 }
 
+/// `None` for a user of the console's machine, while authentication is off.
+pub fn user_name(entry: &AuditEntry) -> Option<&str> {
+    (entry.subject != LOOPBACK_SUBJECT).then_some(&entry.who)
+}
+
 /// The note for the event of an entry. `outcome` is `None` while the action is running.
 pub fn event_note(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> EventNote {
-    let is_local = entry.subject == LOOPBACK_SUBJECT;
     EventNote::Action {
         kind: entry.kind,
-        user: (!is_local).then(|| Verbatim::new(&entry.who)),
+        user: user_name(entry).map(Verbatim::new),
         outcome,
         reason: entry.reason.as_ref().map(Verbatim::new),
         detail: entry.detail.clone().filter(|_| entry.reason.is_none()),

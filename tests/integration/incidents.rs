@@ -153,7 +153,10 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
     assert!(
         problem
             .sentence
-            .ends_with("waited a long time for this lock."),
+            .starts_with("/locks/pay#holder on 127.0.0.1 held /locks/pay for ")
+            && problem
+                .sentence
+                .ends_with("blocked 1 client. The local user released it."),
         "{problem:?}"
     );
 

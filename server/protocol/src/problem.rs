@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
 use crate::{
-    Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
-    ZnodePath,
+    Bytes, Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
+    ZnodePath, Zxid,
 };
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
@@ -22,7 +22,7 @@ pub struct ProblemKey(pub String);
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Harm {
     pub level: HarmLevel,
-    /// The number of contenders that wait, directly or through other locks.
+    /// The number of clients that wait, directly or through other locks.
     pub blocked: u32,
 }
 
@@ -58,6 +58,69 @@ pub struct Cause {
     /// Those that cause it first, at most [`Cause::MAX_CLIENTS`].
     pub clients: Vec<ProblemClient>,
     pub cure: Option<Cure>,
+    /// The holders that keep its waiters blocked, one for each lock.
+    pub culprits: Vec<Culprit>,
+    /// Its poison item.
+    pub item: Option<ProblemItem>,
+}
+
+/// A holder that kept other clients waiting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Culprit {
+    pub client: ProblemClient,
+    /// The transaction that created its znode.
+    pub czxid: Zxid,
+    pub lock: ZnodePath,
+    pub since: Timestamp,
+    /// The event at `since`.
+    pub start: HoldStart,
+    /// When the console last saw it hold the lock.
+    pub until: Timestamp,
+    /// `None` while it holds the lock.
+    pub end: Option<HoldEnd>,
+    /// The highest number of clients that it blocked at once. 0 if that would count hidden ones.
+    pub blocked: u32,
+}
+
+/// What the console knows about the start of a hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HoldStart {
+    Acquired,
+    /// The holder queued. It may have acquired the lock later.
+    Queued,
+    /// The console found its private znode. It may have acquired the lock earlier.
+    Found,
+}
+
+/// How a hold ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HoldEnd {
+    /// It outlasted the problem, or ended while the console had no live data.
+    NotSeen,
+    /// Its znode was deleted, but not with this console.
+    Left,
+    /// A user of this console deleted its znode.
+    Released {
+        /// `null` for a user of the console's machine, while authentication is off.
+        user: Option<String>,
+    },
+}
+
+/// The item of a queue that causes a problem.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ProblemItem {
+    /// Its last znode.
+    pub znode: ZnodePath,
+    /// At most the first 1,024 bytes, without the recipe's framing. `None` if it is masked.
+    pub data: Option<Bytes>,
+    /// Whether the item has more data.
+    pub truncated: bool,
 }
 
 /// A client that causes a problem or is blocked by it.
@@ -130,6 +193,10 @@ pub struct ProblemRow {
     pub harm: Harm,
     /// Those that cause it first. At most 20 in a list, and 100 for one problem.
     pub clients: Vec<ProblemClient>,
+    /// The holders that blocked clients in the newest occurrence and no longer do, the longest hold first.
+    pub culprits: Vec<Culprit>,
+    /// Its poison item. `None` in a list.
+    pub item: Option<ProblemItem>,
     /// `None` unless it is open.
     pub cure: Option<Cure>,
     /// How often it has occurred, including now.
@@ -268,6 +335,16 @@ impl Finding {
         locks
     }
 
+    /// Whether it is about a lock whose holders are known.
+    pub fn has_holders(&self) -> bool {
+        // These may have clients that neither hold nor wait.
+        let has_others = matches!(
+            self.code(),
+            FindingCode::HolderWaits | FindingCode::ForeignChild | FindingCode::TwoLibraries
+        );
+        matches!(self.about, FindingScope::Lock(_)) && !has_others
+    }
+
     /// Its lock, or the locks of its deadlock.
     pub fn locks(&self) -> Vec<&ZnodePath> {
         match &self.about {
@@ -292,6 +369,8 @@ impl Cause {
             symptoms: Vec::new(),
             clients: Vec::new(),
             cure: None,
+            culprits: Vec::new(),
+            item: None,
         }
     }
 
@@ -322,12 +401,7 @@ impl ProblemRow {
 
     /// Whether those of its clients that do not wait are the holders of its lock.
     pub fn has_holders(&self) -> bool {
-        // These may have clients that neither hold nor wait.
-        let has_others = matches!(
-            self.finding.code(),
-            FindingCode::HolderWaits | FindingCode::ForeignChild | FindingCode::TwoLibraries
-        );
-        matches!(self.finding.about, FindingScope::Lock(_)) && !has_others
+        self.finding.has_holders()
     }
 
     /// What to call its waiters, or its other clients.
@@ -360,6 +434,43 @@ impl ProblemClient {
     }
 }
 
+impl Culprit {
+    pub fn held_ms(&self) -> u64 {
+        self.since.millis_until(self.until)
+    }
+
+    /// Whether both are the same hold.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.czxid == other.czxid && self.client.znode == other.client.znode
+    }
+}
+
+impl ProblemItem {
+    pub const MAX_BYTES: usize = 1_024;
+
+    /// Without its data if that is masked. `None` if it is hidden.
+    pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
+        if !reader.can_see_data(&self.znode) {
+            self.data = None;
+            self.truncated = false;
+        }
+        reader.can_see(&self.znode).then_some(self)
+    }
+}
+
+/// Removes the holders at hidden znodes, and the names from masked ones.
+impl Redact for Vec<Culprit> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.retain(|culprit| reader.can_see(&culprit.client.znode));
+
+        for Culprit { client, .. } in self {
+            if !reader.can_see_data(&client.znode) {
+                client.name = None;
+            }
+        }
+    }
+}
+
 /// Removes the clients at hidden znodes, and the names from masked ones.
 impl Redact for Vec<ProblemClient> {
     fn redact(&mut self, reader: &dyn Reader) {
@@ -383,6 +494,8 @@ impl Redact for Vec<Cause> {
             cause.finding.statement.redact(reader);
             cause.symptoms.redact(reader);
             cause.clients.redact(reader);
+            cause.culprits.redact(reader);
+            cause.item = cause.item.take().and_then(|item| item.redacted(reader));
             cause
                 .cure
                 .take_if(|cure| cure.target.as_ref().is_some_and(is_hidden));

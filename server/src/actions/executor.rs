@@ -26,7 +26,9 @@ use super::tree::{Payloads, Saving, without_undo};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
 use crate::app::{App, MirroredCluster};
-use crate::audit::{AuditError, AuditLog, event_note, event_paths, new_action, recorded_plan};
+use crate::audit::{
+    AuditError, AuditLog, event_note, event_paths, new_action, recorded_plan, user_name,
+};
 use crate::clock;
 use crate::config::Cluster;
 
@@ -574,6 +576,13 @@ async fn record_verdict(
         .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
         .await;
 
+    let deleted = plan
+        .filter(|_| verdict.is_ok())
+        .into_iter()
+        .flat_map(Plan::deleted_znodes);
+    for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
+        cluster.add_release_to_incidents(znode, user_name(entry));
+    }
     for path in &paths {
         cluster.add_action_to_incidents(path);
     }

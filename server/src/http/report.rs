@@ -8,7 +8,7 @@ use zooscope_cluster::ProblemHistory;
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::history::{ContenderEnd, Incident, LockTimeline, RecordedContender};
-use zooscope_protocol::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::problem::{Culprit, ProblemClient, ProblemRow, ProblemState};
 use zooscope_protocol::{Event, Finding, Timestamp, ZnodePath};
 
 use super::incidents::{ACTION_DELAY_MS, with_actions};
@@ -20,11 +20,23 @@ const MAX_LOCKS: usize = 10;
 const MAX_CONTENDERS: usize = 1_000;
 /// Actions are not counted.
 const MAX_EVENTS: usize = 200;
+const REQUESTED: &str = "requested";
+
+/// A line in the order of events.
+struct Step {
+    at: Timestamp,
+    client: String,
+    /// With its preposition, such as `stopped waiting for`.
+    verb: String,
+    lock: ZnodePath,
+}
 
 struct Report {
     cluster: String,
     link: String,
     problem: ProblemRow,
+    /// Of the newest occurrence, the longest hold first.
+    culprits: Vec<Culprit>,
     /// The newest first.
     incidents: Vec<Incident>,
     /// The start and the end of the newest occurrence. It ends now if it is open.
@@ -40,7 +52,7 @@ pub(super) async fn respond(
     at: Option<Timestamp>,
 ) -> Response {
     let ProblemHistory {
-        row: problem,
+        row: mut problem,
         records,
     } = history;
     let now = at.unwrap_or_else(|| context.visible().now());
@@ -65,7 +77,24 @@ pub(super) async fn respond(
         timelines.extend(timeline.ok());
     }
 
+    // An open problem has only its current clients, and is no incident in its first seconds.
+    let current = records.first().filter(|_| problem.since.is_some());
+    let culprits = current
+        .map(|record| record.culprits.clone())
+        .unwrap_or_default();
+    let clients = current.into_iter().flat_map(|record| &record.clients);
+    for client in culprits
+        .iter()
+        .map(|culprit| &culprit.client)
+        .chain(clients)
+    {
+        if !problem.clients.iter().any(|known| known.is_same(client)) {
+            problem.clients.push(client.clone());
+        }
+    }
+
     let report = Report {
+        culprits,
         cluster: context.name().to_owned(),
         link: problem_link(&context.app.public_url, context.name(), Some(&problem.key)),
         incidents: with_actions(context, records).await,
@@ -85,6 +114,8 @@ impl Report {
         let sentence = escape(&self.problem.sentence);
         let sections = [
             section(&format!("# {title}\n\n{sentence}"), &self.summary()),
+            section("## Holders", &self.holders()),
+            self.item(),
             section("## Clients", &self.clients()),
             section("## Order of events", &self.events()),
             section("## Actions", &self.actions()),
@@ -157,36 +188,106 @@ impl Report {
         self.timelines.len() == self.lock_count && self.timelines.iter().all(is_whole)
     }
 
-    fn clients(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for client in &self.problem.clients {
-            let name = client.name.as_deref().unwrap_or("Unnamed client");
-            let host = client.address.as_deref().unwrap_or("an unknown host");
-            let session = client.session.map(|id| format!(", session `{id}`"));
-            let role = if client.is_waiter { "waiter" } else { "holder" };
+    fn holders(&self) -> Vec<String> {
+        let culprits = self.culprits.iter();
+        culprits
+            .map(|culprit| escape(&culprit.sentence()))
+            .collect()
+    }
 
-            lines.push(format!(
-                "{} on {}{}: {role}",
-                escape(name),
-                escape(host),
-                session.unwrap_or_default()
-            ));
+    fn item(&self) -> Option<String> {
+        let item = self.problem.item.as_ref()?;
+        let znode = escape(item.znode.as_str());
+
+        let data = match &item.data {
+            None => "Its data is masked.".to_owned(),
+            Some(data) if data.0.is_empty() => "It has no data.".to_owned(),
+            Some(data) => {
+                let part = if item.truncated {
+                    "The start of its data"
+                } else {
+                    "Its data"
+                };
+                match as_text(&data.0, item.truncated) {
+                    Some(text) => format!("{part}:\n\n{}", code_block(text)),
+                    None => format!(
+                        "{part}, in hexadecimal:\n\n{}",
+                        code_block(&hex::encode(&data.0))
+                    ),
+                }
+            }
+        };
+        Some(format!("## Item\n\nIts last znode was {znode}. {data}\n"))
+    }
+
+    /// The culprits first.
+    fn clients(&self) -> Vec<String> {
+        let mut clients: Vec<&ProblemClient> = self.problem.clients.iter().collect();
+        clients.sort_by_key(|client| !self.is_culprit(client));
+
+        let describe = |client: &ProblemClient| {
+            let name = escape(client.name.as_deref().unwrap_or("Unnamed client"));
+            let host = escape(client.address.as_deref().unwrap_or("an unknown host"));
+            let session = client.session.map(|id| format!(", session `{id}`"));
+            let role = self.role(client).map(|role| format!(": {role}"));
+            format!(
+                "{name} on {host}{}{}",
+                session.unwrap_or_default(),
+                role.unwrap_or_default()
+            )
+        };
+        clients.into_iter().map(describe).collect()
+    }
+
+    fn is_culprit(&self, client: &ProblemClient) -> bool {
+        self.culprits
+            .iter()
+            .any(|culprit| culprit.client.is_same(client))
+    }
+
+    /// `None` for a client that neither held a lock nor waited for one, such as a consumer.
+    fn role(&self, client: &ProblemClient) -> Option<&'static str> {
+        let is_deadlock = !self.problem.finding.deadlocked_locks().is_empty();
+        if is_deadlock && !client.is_waiter {
+            return Some("holder and waiter");
         }
-        lines
+        if self.is_culprit(client) {
+            return Some("holder");
+        }
+
+        let timelines = self
+            .timelines
+            .iter()
+            .filter(|timeline| client.znode.is_within(&timeline.path));
+        let mut contenders = timelines.flat_map(|timeline| &timeline.contenders);
+        let contender = contenders.find(|contender| contender.name == client.znode.name());
+        let acquired =
+            contender.and_then(|contender| Some((contender.joined, contender.acquired?)));
+
+        match acquired {
+            Some((joined, acquired))
+                if client.is_waiter || joined < acquired && acquired > self.period.0 =>
+            {
+                Some("waiter, then got the lock")
+            }
+            _ if client.is_waiter => Some("waiter"),
+            _ => self.problem.has_holders().then_some("holder"),
+        }
     }
 
     /// Those of the newest occurrence.
     fn events(&self) -> Vec<String> {
         let last = Timestamp(self.period.1.0.saturating_add(ACTION_DELAY_MS));
-        let mut events: Vec<(Timestamp, String)> = Vec::new();
+        let mut steps = Vec::new();
         for timeline in &self.timelines {
             for contender in &timeline.contenders {
-                events.extend(contender_events(&timeline.path, contender));
+                steps.extend(contender_steps(&timeline.path, contender));
             }
         }
 
-        events.retain(|(at, _)| *at <= last);
-        events.sort_by_key(|(at, _)| *at);
+        steps.retain(|step| step.at <= last);
+        steps.sort_by_key(|step| step.at);
+        let mut events = fold_requests(&steps);
         let is_cut = events.len() > MAX_EVENTS;
         if is_cut {
             events.drain(MAX_EVENTS / 2..events.len() - MAX_EVENTS / 2);
@@ -247,20 +348,59 @@ fn dated(at: Timestamp, text: &str) -> String {
     format!("{at:#}: {}", escape(text))
 }
 
-fn contender_events(lock: &ZnodePath, contender: &RecordedContender) -> Vec<(Timestamp, String)> {
+/// Successive requests for one lock become one line.
+fn fold_requests(steps: &[Step]) -> Vec<(Timestamp, String)> {
+    const MAX_NAMES: usize = 5;
+
+    let are_alike =
+        |a: &Step, b: &Step| a.verb == REQUESTED && b.verb == REQUESTED && a.lock == b.lock;
+    let describe = |run: &[Step]| {
+        let Step {
+            at,
+            client,
+            verb,
+            lock,
+        } = run.first()?;
+        let [_, .., last] = run else {
+            return Some((*at, format!("{client} {verb} {lock}")));
+        };
+
+        let names = run.iter().take(MAX_NAMES).map(|step| step.client.as_str());
+        let names = names.collect::<Vec<_>>().join(", ");
+        let others = match run.len().saturating_sub(MAX_NAMES) {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        Some((
+            *at,
+            format!("{names}{others} {verb} {lock}, the last at {:#}", last.at),
+        ))
+    };
+
+    steps.chunk_by(are_alike).filter_map(describe).collect()
+}
+
+fn contender_steps(lock: &ZnodePath, contender: &RecordedContender) -> Vec<Step> {
     let session = contender.session.map(|id| format!("Session {id}"));
     let name = contender.identity.clone().or(session);
     let name = name.unwrap_or_else(|| contender.name.clone());
+    let step = |at: Timestamp, verb: &str| Step {
+        at,
+        client: name.clone(),
+        verb: verb.to_owned(),
+        lock: lock.clone(),
+    };
 
-    let mut events = vec![(contender.joined, format!("{name} requested {lock}"))];
-    if let Some(at) = contender.acquired {
-        let verb = if contender.observed {
-            "acquired"
-        } else {
-            "held"
-        };
-        events.push((at, format!("{name} {verb} {lock}")));
+    let mut steps = Vec::new();
+    if contender.acquired != Some(contender.joined) {
+        steps.push(step(contender.joined, REQUESTED));
     }
+    let verb = if contender.observed {
+        "acquired"
+    } else {
+        "held"
+    };
+    steps.extend(contender.acquired.map(|at| step(at, verb)));
 
     let end = match (contender.end, contender.acquired) {
         (Some(ContenderEnd::Released), Some(_)) => "released",
@@ -273,9 +413,27 @@ fn contender_events(lock: &ZnodePath, contender: &RecordedContender) -> Vec<(Tim
         }
         (None, _) => "left",
     };
-    let ended = contender.ended;
-    events.extend(ended.map(|at| (at, format!("{name} {end} {lock}"))));
-    events
+    steps.extend(contender.ended.map(|at| step(at, end)));
+    steps
+}
+
+/// `None` for binary data. Truncated text may end within a character.
+fn as_text(data: &[u8], is_truncated: bool) -> Option<&str> {
+    let text = match str::from_utf8(data) {
+        Ok(text) => text,
+        Err(error) if is_truncated && error.error_len().is_none() => {
+            str::from_utf8(&data[..error.valid_up_to()]).ok()?
+        }
+        Err(_) => return None,
+    };
+    (!text.contains('\0')).then_some(text)
+}
+
+/// The fence is longer than any in the text, so the text cannot end the block.
+fn code_block(text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}\n{}\n{fence}", escape_invisible(text))
 }
 
 fn describe_action(action: &Event) -> String {
@@ -306,6 +464,13 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_cannot_end_its_code_block() {
+        assert_eq!(code_block("a\n```\n<b>"), "````\na\n```\n<b>\n````");
+        assert_eq!(as_text(&"aü".as_bytes()[..2], true), Some("a"));
+        assert_eq!(as_text(b"\xff\x01", true), None);
+    }
 
     #[test]
     fn markup_in_names_is_escaped() {

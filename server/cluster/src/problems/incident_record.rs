@@ -1,15 +1,21 @@
 //! One occurrence of a problem, as it is saved.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::problem::{Cause, Harm, HarmLevel, ProblemClient, ProblemKey};
+use zooscope_protocol::problem::{
+    Cause, Culprit, Harm, HarmLevel, HoldEnd, ProblemClient, ProblemItem, ProblemKey,
+};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
+
+const MAX_CULPRITS: usize = 16;
 
 /// An incident as it is saved. Users see it only after redaction. Earlier versions have saved only the fields up to `announced`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The newest finding of its cause at its peak severity.
+    /// The newest finding of its cause at its peak severity. After its end, the finding about its worst culprit.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
@@ -41,6 +47,14 @@ pub struct IncidentRecord {
     /// When a user last acted on its znodes.
     #[serde(default)]
     pub acted_at: Option<Timestamp>,
+    /// The longest hold first.
+    #[serde(default)]
+    pub culprits: Vec<Culprit>,
+    /// While it is open, the finding from the time of its worst culprit.
+    #[serde(default)]
+    pub worst_phase: Option<Finding>,
+    #[serde(default)]
+    pub item: Option<ProblemItem>,
 }
 
 impl IncidentRecord {
@@ -62,6 +76,9 @@ impl IncidentRecord {
             is_flapping: false,
             is_resolution_withheld: false,
             acted_at: None,
+            culprits: Vec::new(),
+            worst_phase: None,
+            item: None,
         };
 
         record.observe(cause);
@@ -93,6 +110,11 @@ impl IncidentRecord {
         record.symptoms.redact(reader);
         record.announced_findings.redact(reader);
         record.clients.redact(reader);
+        record.culprits.redact(reader);
+        record.worst_phase = record
+            .worst_phase
+            .and_then(|finding| finding.redacted(reader));
+        record.item = record.item.and_then(|item| item.redacted(reader));
 
         let clients = self.clients.iter();
         for hidden in clients.filter(|client| !reader.can_see(&client.znode)) {
@@ -100,6 +122,10 @@ impl IncidentRecord {
                 .sessions
                 .retain(|session| Some(*session) != hidden.session);
             record.harm.blocked = 0;
+            record
+                .culprits
+                .iter_mut()
+                .for_each(|culprit| culprit.blocked = 0);
         }
 
         if let Some(finding) = self.finding.clone().redacted(reader) {
@@ -108,6 +134,8 @@ impl IncidentRecord {
             let mut symptoms = record.symptoms.iter();
             let index = symptoms.position(|symptom| symptom.severity >= Severity::Warn)?;
             record.finding = record.symptoms.remove(index);
+            record.culprits.clear();
+            record.worst_phase = None;
             record.harm = Harm {
                 level: HarmLevel::of(&record.finding),
                 blocked: 0,
@@ -132,9 +160,81 @@ impl IncidentRecord {
 
         let mut has_news = is_worse || self.symptoms.len() != symptom_count;
         for client in &cause.clients {
-            has_news |= self.add_client(client);
+            // Those that get the lock after the cure are not to blame.
+            let is_successor =
+                !client.is_waiter && cause.culprits.is_empty() && !self.culprits.is_empty();
+            has_news |= !is_successor && self.add_client(client);
+        }
+        for culprit in &cause.culprits {
+            has_news |= self.add_culprit(culprit);
+        }
+        self.follow_worst_phase(cause);
+
+        if cause.item.is_some() {
+            has_news |= self.item.is_none();
+            self.item.clone_from(&cause.item);
         }
         has_news
+    }
+
+    /// Returns whether the hold is new or blocks more clients.
+    fn add_culprit(&mut self, culprit: &Culprit) -> bool {
+        let mut clients = self.clients.iter_mut();
+        if let Some(client) = clients.find(|client| client.is_same(&culprit.client)) {
+            client.is_waiter = false;
+        }
+
+        let mut has_news = true;
+        if let Some(known) = self
+            .culprits
+            .iter_mut()
+            .find(|known| known.is_same(culprit))
+        {
+            has_news = culprit.blocked > known.blocked;
+            known.blocked = known.blocked.max(culprit.blocked);
+            known.until = known.until.max(culprit.until);
+            if culprit.client.address.is_some() {
+                known.client.address.clone_from(&culprit.client.address);
+            }
+        } else {
+            // A new hold is short, but may become the longest.
+            self.culprits.truncate(MAX_CULPRITS - 1);
+            self.culprits.push(culprit.clone());
+        }
+
+        self.culprits
+            .sort_by_key(|culprit| Reverse(culprit.held_ms()));
+        has_news
+    }
+
+    fn follow_worst_phase(&mut self, cause: &Cause) {
+        let Some(worst) = self.culprits.first() else {
+            return;
+        };
+
+        let is_present = cause.culprits.iter().any(|culprit| culprit.is_same(worst));
+        let is_as_bad = self.worst_phase.as_ref().is_none_or(|old| {
+            old.severity <= cause.finding.severity || is_same_kind(old, &cause.finding)
+        });
+        if is_present && is_as_bad {
+            self.worst_phase = Some(cause.finding.clone());
+        }
+    }
+
+    /// Ends it. The waits after the cure are only consequences, so the finding of its worst phase returns.
+    pub(super) fn close(&mut self, until: Timestamp) {
+        self.until = Some(until);
+        for culprit in &mut self.culprits {
+            culprit.end.get_or_insert(HoldEnd::NotSeen);
+        }
+        self.restore_worst_phase();
+    }
+
+    pub(super) fn restore_worst_phase(&mut self) {
+        let worst = self.worst_phase.take();
+        if let Some(worst) = worst.filter(|worst| ProblemKey::of(worst) == self.key()) {
+            self.replace_finding(&worst);
+        }
     }
 
     /// Keeps the peak severity. A finding of another kind becomes a symptom.
@@ -164,11 +264,10 @@ impl IncidentRecord {
         }
     }
 
-    /// Returns whether the client or its address is new.
+    /// A client keeps its first role. Returns whether the client or its address is new.
     fn add_client(&mut self, client: &ProblemClient) -> bool {
         if let Some(known) = self.clients.iter_mut().find(|known| known.is_same(client)) {
             let has_new_address = known.address.is_none() && client.address.is_some();
-            known.is_waiter &= client.is_waiter;
             if has_new_address {
                 known.address.clone_from(&client.address);
             }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
-use zooscope_protocol::problem::{Cause, ProblemKey};
+use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::ClockReading;
 
 use super::incident_record::{IncidentRecord, is_same_kind};
@@ -31,6 +31,8 @@ const REPORTED_CODES: [FindingCode; 6] = [
     FindingCode::Herd,
 ];
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
+/// If a holder is gone after a longer time without a sample, the end of its hold is unknown.
+const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 const MAX_OPEN: usize = 1_000;
 const MAX_KEPT: usize = 5_000;
 
@@ -41,6 +43,8 @@ pub(super) struct Incidents {
     open: BTreeMap<u64, Option<ClockReading>>,
     /// When the causes that may become incidents were first seen.
     candidates: HashMap<ProblemKey, ClockReading>,
+    /// The candidates with a culprit. They stay a little longer, because the mirror shows a release before its outcome is known.
+    young: HashMap<ProblemKey, YoungCause>,
     /// The incidents that the last update closed.
     closed: Vec<u64>,
     /// The closed incidents whose resolution is withheld.
@@ -49,6 +53,13 @@ pub(super) struct Incidents {
     unsaved: BTreeSet<u64>,
     /// Grows whenever an incident may have changed.
     version: u64,
+}
+
+#[derive(Debug)]
+struct YoungCause {
+    cause: Cause,
+    since: Timestamp,
+    seen_at: ClockReading,
 }
 
 /// An alert that is due, with the contents of the previous one.
@@ -127,6 +138,8 @@ impl Incidents {
         }
 
         let earlier_candidates = std::mem::take(&mut self.candidates);
+        self.young
+            .retain(|_, young| now.instant.duration_since(young.seen_at.instant) < MIN_DURATION);
         let mut present: HashSet<u64> = HashSet::new();
         let is_serious = |cause: &&Cause| cause.finding.severity >= Severity::Warn;
         for cause in causes.iter().filter(is_serious) {
@@ -151,6 +164,14 @@ impl Incidents {
                 if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
                     present.insert(self.open(cause, first_seen.time, now.time));
                 } else {
+                    if !cause.culprits.is_empty() {
+                        let young = YoungCause {
+                            cause: cause.clone(),
+                            since: first_seen.time,
+                            seen_at: now,
+                        };
+                        self.young.insert(key.clone(), young);
+                    }
                     self.candidates.insert(key, first_seen);
                 }
             }
@@ -215,6 +236,7 @@ impl Incidents {
             .and_then(|earlier| earlier.remaining_mute(now));
         record.is_flapping |= earlier.is_some_and(|earlier| flaps(&earlier, record.since));
         record.replace_finding(&cause.finding);
+        record.worst_phase = None;
         record.observe(cause);
         self.unsaved.insert(id);
     }
@@ -267,7 +289,7 @@ impl Incidents {
                 return true;
             }
 
-            Arc::make_mut(record).until = Some(since.time);
+            Arc::make_mut(record).close(since.time);
             self.closed.push(*id);
             self.unsaved.insert(*id);
             false
@@ -326,11 +348,15 @@ impl Incidents {
         const MAX_ANNOUNCED: usize = 2 * Cause::MAX_SYMPTOMS;
 
         let mut due = Vec::new();
-        for id in self.open.keys() {
+        for (id, gone_since) in &self.open {
             let record = self.records.get_mut(id);
             let Some(record) = record.filter(|record| record.remaining_mute(now).is_none()) else {
                 continue;
             };
+            // It was cured before its first alert.
+            if gone_since.is_some() && record.announced.is_none() {
+                continue;
+            }
 
             let known = &record.announced_findings;
             let is_new = |finding: &&Finding| !known.iter().any(|old| is_same_kind(old, finding));
@@ -389,6 +415,78 @@ impl Incidents {
         if let Some(record) = self.records.get_mut(&id) {
             Arc::make_mut(record).muted_until = until;
             self.unsaved.insert(id);
+            self.version += 1;
+        }
+    }
+
+    /// Extends the holds that last, and ends the others. Call it with live data.
+    pub(super) fn follow_holds(&mut self, is_held: impl Fn(&Culprit) -> bool, now: Timestamp) {
+        let has_holder = |record: &&mut Arc<IncidentRecord>| {
+            record.culprits.iter().any(|culprit| culprit.end.is_none())
+        };
+
+        for id in self.open.keys() {
+            let Some(record) = self.records.get_mut(id).filter(has_holder) else {
+                continue;
+            };
+
+            let culprits = Arc::make_mut(record).culprits.iter_mut();
+            for culprit in culprits.filter(|culprit| culprit.end.is_none()) {
+                if is_held(culprit) {
+                    culprit.until = now;
+                    continue;
+                }
+
+                let was_seen = culprit.until.millis_until(now) <= MAX_SAMPLE_GAP_MS;
+                culprit.end = Some(if was_seen {
+                    HoldEnd::Left
+                } else {
+                    HoldEnd::NotSeen
+                });
+                self.unsaved.insert(*id);
+            }
+        }
+    }
+
+    /// Notes who has deleted the znode of a culprit. Its problem becomes an incident however young it is, so that it has a report.
+    pub(super) fn record_release(
+        &mut self,
+        znode: &ZnodePath,
+        czxid: Zxid,
+        user: Option<&str>,
+        now: Timestamp,
+    ) {
+        let is_released =
+            |culprit: &Culprit| culprit.czxid == czxid && culprit.client.znode == *znode;
+
+        let young = self
+            .young
+            .extract_if(|_, young| young.cause.culprits.iter().any(is_released));
+        for (key, young) in young.collect::<Vec<_>>() {
+            let is_known = |record: &Arc<IncidentRecord>| {
+                record.key() == key || record.culprits.iter().any(is_released)
+            };
+            if self.open.len() < MAX_OPEN && !self.open_records().any(is_known) {
+                self.open(&young.cause, young.since, now);
+            }
+        }
+
+        for id in self.open.keys() {
+            let Some(record) = self.records.get_mut(id) else {
+                continue;
+            };
+            let Some(index) = record.culprits.iter().position(is_released) else {
+                continue;
+            };
+
+            let culprit = &mut Arc::make_mut(record).culprits[index];
+            if culprit.end.is_none() {
+                culprit.until = now;
+            }
+            culprit.end = Some(HoldEnd::Released {
+                user: user.map(str::to_owned),
+            });
+            self.unsaved.insert(*id);
             self.version += 1;
         }
     }
@@ -519,7 +617,7 @@ mod tests {
     use std::time::Instant;
 
     use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::problem::ProblemClient;
+    use zooscope_protocol::problem::{HoldStart, ProblemClient};
     use zooscope_protocol::{FindingFact, SessionId};
 
     use super::*;
@@ -642,6 +740,125 @@ mod tests {
         );
         assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["246+Warn"]);
         assert_eq!(run.newest().id, 2);
+    }
+
+    /// The client with this session holds `/l` since the second `since`, and blocks `blocked` clients.
+    fn hold(run: &Simulation, session: i64, since: i64, blocked: u32) -> Cause {
+        let path = ZnodePath::parse("/l").unwrap();
+        let znode = path.child(&format!("holder-{session}")).unwrap();
+        let mut finding = finding(
+            FindingCode::HeldLong,
+            Severity::Warn,
+            FindingScope::Lock(path.clone()),
+        );
+        finding.members = vec![znode.clone()];
+
+        let client = ProblemClient {
+            znode,
+            session: Some(SessionId(session)),
+            name: Some(format!("worker-{session}")),
+            address: Some("10.0.0.7:5123".to_owned()),
+            is_waiter: false,
+        };
+        let culprit = Culprit {
+            client,
+            czxid: Zxid(session),
+            lock: path,
+            since: Timestamp(since * 1_000),
+            start: HoldStart::Acquired,
+            until: run.now().time,
+            end: None,
+            blocked,
+        };
+
+        Cause {
+            culprits: vec![culprit],
+            ..Cause::alone(finding)
+        }
+    }
+
+    fn run_hold(
+        run: &mut Simulation,
+        seconds: u64,
+        session: i64,
+        since: i64,
+        blocked: u32,
+    ) -> Vec<String> {
+        let mut alerts = Vec::new();
+        for _ in 0..seconds {
+            let now = run.now().time;
+            run.incidents
+                .follow_holds(|culprit| culprit.czxid == Zxid(session), now);
+            let cause = hold(run, session, since, blocked);
+            alerts.extend(run.run_causes(1, vec![cause]));
+        }
+        alerts
+    }
+
+    fn release_first_holder(run: &mut Simulation) {
+        let znode = ZnodePath::parse("/l/holder-1").unwrap();
+        run.incidents
+            .record_release(&znode, Zxid(1), Some("ann"), run.now().time);
+    }
+
+    fn culprit_sentences(run: &Simulation) -> Vec<String> {
+        run.newest()
+            .culprits
+            .iter()
+            .map(Culprit::sentence)
+            .collect()
+    }
+
+    #[test]
+    fn incident_keeps_its_worst_culprit() {
+        let mut run = Simulation::new();
+        run_hold(&mut run, 60, 1, 0, 19);
+        run_hold(&mut run, 40, 1, 0, 8);
+        release_first_holder(&mut run);
+        run_hold(&mut run, 31, 2, 100, 7);
+        assert_eq!(run.newest().finding.members[0].name(), "holder-2");
+
+        run.incidents.follow_holds(|_| false, run.now().time);
+        run.run(3, &[lock(Severity::Critical)]);
+        run.run(11, &[]);
+
+        let finding = run.newest().finding;
+        assert_eq!(
+            (finding.code(), finding.severity),
+            (FindingCode::HeldLong, Severity::Critical)
+        );
+        assert_eq!(finding.members[0].name(), "holder-1");
+        assert_eq!(
+            culprit_sentences(&run),
+            [
+                "worker-1 on 10.0.0.7 held /l for 1m 40s and blocked 19 clients. ann released it.",
+                "worker-2 on 10.0.0.7 held /l for 30 s and blocked 7 clients.",
+            ]
+        );
+    }
+
+    #[test]
+    fn hold_that_ends_in_an_outage_has_a_lower_bound() {
+        let mut run = Simulation::new();
+        run_hold(&mut run, 21, 1, 0, 1);
+        run.second += 100;
+        run.incidents.follow_holds(|_| false, run.now().time);
+
+        let sentence = "worker-1 on 10.0.0.7 held /l for at least 20 s and blocked 1 client.";
+        assert_eq!(culprit_sentences(&run), [sentence]);
+    }
+
+    #[test]
+    fn early_release_has_an_incident_but_no_alert() {
+        let mut run = Simulation::new();
+        assert_eq!(run_hold(&mut run, 3, 1, 0, 1), [""; 0]);
+        run.run(1, &[]);
+        assert_eq!(run.incidents.records(), []);
+
+        release_first_holder(&mut run);
+        assert_eq!(run.run(20, &[]), [""; 0]);
+        assert!(run.newest().until.is_some());
+        assert!(culprit_sentences(&run)[0].ends_with("ann released it."));
     }
 
     #[test]

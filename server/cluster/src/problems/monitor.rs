@@ -1,5 +1,6 @@
 //! Samples the causes of a cluster once a second, and saves its blocked time.
 
+use std::collections::HashSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::ensemble::EnsembleMark;
 use zooscope_protocol::history::ContentionMap;
-use zooscope_protocol::problem::Cause;
+use zooscope_protocol::problem::{Cause, Culprit};
 use zooscope_protocol::redact::Masks;
-use zooscope_protocol::{ClusterStatus, Finding, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Finding, SessionId, Severity, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::{self, ClockReading};
 use zooscope_system::error_chain;
 
@@ -64,6 +65,7 @@ pub struct Monitor {
     database: SummaryDatabase,
     incidents: Mutex<Incidents>,
     sampling: Mutex<Sampling>,
+    requested_addresses: Mutex<HashSet<SessionId>>,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +110,7 @@ impl Monitor {
             database,
             incidents: Mutex::new(incidents),
             sampling: Mutex::default(),
+            requested_addresses: Mutex::default(),
         })
     }
 
@@ -184,7 +187,15 @@ impl Monitor {
         let mut causes = self.ensemble_causes();
         causes.extend(revision.into_iter().flat_map(views::causes));
 
+        self.request_addresses(&causes);
+
         let mut incidents = self.incidents.lock();
+        if let Some(revision) = revision {
+            let is_held = |culprit: &Culprit| {
+                Mirror::contains(revision, &culprit.client.znode, culprit.czxid)
+            };
+            incidents.follow_holds(is_held, now.time);
+        }
         incidents.update(&causes, revision.is_some(), now);
 
         let due = if self.listener.is_some() {
@@ -220,6 +231,21 @@ impl Monitor {
         }
     }
 
+    /// Requests the session details once for each new culprit, because its address is gone with its session.
+    fn request_addresses(&self, causes: &[Cause]) {
+        let culprits = causes.iter().flat_map(|cause| &cause.culprits);
+        let unknown = culprits.filter(|culprit| culprit.client.address.is_none());
+        let sessions: HashSet<SessionId> = unknown
+            .filter_map(|culprit| culprit.client.session)
+            .collect();
+
+        let mut requested = self.requested_addresses.lock();
+        if !sessions.is_subset(&requested) {
+            self.session_info.request_sessions();
+        }
+        *requested = sessions;
+    }
+
     /// The current problems of the ensemble, the worst first. They are known also while the mirror is not live.
     pub fn ensemble_causes(&self) -> Vec<Cause> {
         ensemble_causes(self.ensemble.findings())
@@ -239,6 +265,14 @@ impl Monitor {
     pub fn record_action(&self, path: &ZnodePath) {
         let now = self.mirror.clock().now();
         self.incidents.lock().record_action(path, now);
+    }
+
+    /// Notes that a user has deleted a znode, in case it is that of a culprit. `user` is `None` without authentication.
+    pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
+        let now = self.mirror.clock().now();
+        self.incidents
+            .lock()
+            .record_release(znode, czxid, user, now);
     }
 
     /// Grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use zooscope_protocol::problem::{
-    Cause, HarmLevel, ProblemKey, ProblemList, ProblemRow, ProblemState,
+    Cause, Culprit, HarmLevel, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{Finding, Timestamp};
+use zooscope_protocol::{Finding, FindingCode, Timestamp};
 
 use super::incident_record::IncidentRecord;
 
@@ -72,7 +72,7 @@ impl Problems {
         }
     }
 
-    /// Each row has at most 20 clients.
+    /// Each row has at most 20 clients, and no item.
     pub fn list(mut self, filter: &ProblemFilter) -> ProblemList {
         const MAX_CLIENTS: usize = 20;
 
@@ -96,6 +96,7 @@ impl Problems {
         items.truncate(filter.limit as usize);
         for row in &mut items {
             row.clients.truncate(MAX_CLIENTS);
+            row.item = None;
         }
 
         ProblemList {
@@ -164,8 +165,19 @@ fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
 /// The incidents as they were at a time in the past.
 fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<IncidentRecord>> {
     records.retain(|record| record.since <= at);
-    for record in records.iter_mut().filter(|record| record.until > Some(at)) {
-        Arc::make_mut(record).until = None;
+
+    let was_open = |record: &&mut Arc<IncidentRecord>| record.until.is_none_or(|until| until > at);
+    for record in records.iter_mut().filter(was_open).map(Arc::make_mut) {
+        record.until = None;
+        record.culprits.retain(|culprit| culprit.since <= at);
+        for culprit in record
+            .culprits
+            .iter_mut()
+            .filter(|culprit| culprit.until > at)
+        {
+            culprit.until = at;
+            culprit.end = None;
+        }
     }
     records
 }
@@ -206,8 +218,12 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
 }
 
 fn recorded_cause(record: &IncidentRecord) -> Cause {
-    let mut cause = Cause::alone(record.finding.clone());
-    cause.clients.clone_from(&record.clients);
+    let mut record = record.clone();
+    record.restore_worst_phase();
+
+    let mut cause = Cause::alone(record.finding);
+    cause.item = record.item;
+    cause.clients = record.clients;
     cause.clients.sort_by_key(|client| client.is_waiter);
 
     // Earlier versions have saved no harm.
@@ -229,11 +245,12 @@ fn row(
     let current = newest.filter(|record| !is_open || record.until.is_none());
     let count = records.len() + usize::from(current.is_none());
 
-    let sentence = if is_open {
-        cause.finding.statement.to_string()
-    } else {
-        cause.finding.past_sentence()
-    };
+    let culprits = current.into_iter().flat_map(|record| &record.culprits);
+    let culprits: Vec<Culprit> = culprits
+        .filter(|culprit| culprit.end.is_some())
+        .cloned()
+        .collect();
+    let sentence = sentence(&cause.finding, state, &culprits);
 
     ProblemRow {
         key: cause.key(),
@@ -244,6 +261,8 @@ fn row(
         symptoms: cause.symptoms,
         harm: cause.harm,
         clients: cause.clients,
+        culprits,
+        item: cause.item,
         cure: cause.cure,
         count: u32::try_from(count).unwrap_or(u32::MAX),
         first_since: records.iter().map(|record| record.since).min(),
@@ -252,6 +271,28 @@ fn row(
         incident: newest.map(|record| record.id),
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
         acted_at: newest.and_then(|record| record.acted_at),
+    }
+}
+
+/// The current facts, or what happened. `culprits` are those whose hold has ended, the worst first.
+fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
+    let is_released = |culprit: &&Culprit| matches!(culprit.end, Some(HoldEnd::Released { .. }));
+    let named = culprits
+        .iter()
+        .find(is_released)
+        .filter(|_| finding.code() == FindingCode::Deadlock);
+    let culprit = named.or(culprits.first()).map(Culprit::sentence);
+    let is_wait = matches!(
+        finding.code(),
+        FindingCode::HeldLong | FindingCode::WaitingLong
+    );
+
+    match (state, culprit) {
+        (ProblemState::Open, None) => finding.statement.to_string(),
+        (ProblemState::Open, Some(culprit)) => format!("{} Earlier: {culprit}", finding.statement),
+        (_, None) => finding.past_sentence(),
+        (_, Some(culprit)) if is_wait => culprit,
+        (_, Some(culprit)) => format!("{} {culprit}", finding.past_sentence()),
     }
 }
 

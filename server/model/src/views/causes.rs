@@ -1,14 +1,21 @@
 //! The causes of a revision with their clients and their cures.
 
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
-use zooscope_protocol::problem::{Cause, CausesQuery, Cure, CureKind, ProblemClient};
+use zooscope_protocol::problem::{
+    Cause, CausesQuery, Culprit, Cure, CureKind, HoldStart, ProblemClient, ProblemItem, ProblemKey,
+};
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::{Action, Finding, FindingCode, FindingScope, Member, Target, ZnodePath};
+use zooscope_protocol::{
+    Action, Bytes, Finding, FindingCode, FindingScope, Member, Target, ZnodePath,
+};
 
 use super::{Query, deadlocks, protection};
 use crate::causes::Group;
 use crate::plan::{assess, cures, is_item_away, plan_following, target};
+use crate::queue_items::item_data;
 use crate::revision::Revision;
+
+const MAX_HOLDERS: usize = 8;
 
 impl Query for CausesQuery {
     type Answer = Vec<Cause>;
@@ -25,7 +32,7 @@ impl Query for CausesQuery {
     }
 }
 
-/// All causes without their cures, the worst first. The first 1,000 have their clients.
+/// All causes without their cures, the worst first. The first 1,000 have their clients, culprits and items.
 pub fn causes(revision: &Revision) -> Vec<Cause> {
     const MAX_WITH_CLIENTS: usize = 1_000;
 
@@ -41,20 +48,22 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
             harm: group.harm,
             clients: Vec::new(),
             cure: None,
+            culprits: Vec::new(),
+            item: None,
         }
     };
 
     let mut causes: Vec<Cause> = revision.causes().groups.iter().map(describe).collect();
     for cause in causes.iter_mut().take(MAX_WITH_CLIENTS) {
         cause.clients = clients(revision, cause);
+        cause.culprits = culprits(revision, cause);
+        cause.item = poison_item(revision, cause);
     }
     causes
 }
 
 /// The holders of the cause's locks, the waiters of all its locks, and the owners of its other evidence.
 fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
-    const MAX_HOLDERS: usize = 8;
-
     let contenders = |path: &ZnodePath, is_waiter: bool| {
         let found = revision.lock(path).zip(revision.full().directory(path));
         let members = match found {
@@ -86,6 +95,114 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
         }
     }
     clients
+}
+
+/// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no culprit.
+fn culprits(revision: &Revision, cause: &Cause) -> Vec<Culprit> {
+    let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
+
+    let culprit = |path: &ZnodePath| {
+        let state = revision.full();
+        let holders = revision
+            .lock(path)?
+            .rule
+            .holders(&state.directory(path)?, MAX_HOLDERS);
+        let first = holders.first()?.path.clone();
+        let tenure = state.observations.tenures.get(path)?;
+
+        // Some findings of a busy lock name whichever client holds it at the moment.
+        let thresholds = &state.thresholds;
+        let seconds = state.seconds_since(tenure.since);
+        if !is_deadlock && seconds < thresholds.held.info.min(thresholds.waiting.info) {
+            return None;
+        }
+        let is_stuck =
+            revision.waits().waiter_count(path) > 0 && seconds >= thresholds.waiting.warn;
+
+        let is_blamed = |holder: &Member| {
+            let mut evidence = cause.findings().flat_map(|finding| &finding.members);
+            evidence.any(|member| *member == holder.path) || is_stuck && holder.path == first
+        };
+        let holder = revision
+            .visible_members(holders)
+            .into_iter()
+            .find(is_blamed)?;
+
+        // The tenure is that of the first holder.
+        let is_first = holder.path == first;
+        let since = if is_first {
+            tenure.since
+        } else {
+            holder.created
+        };
+        let start = if is_first && tenure.seen {
+            HoldStart::Acquired
+        } else if holder.has_stat() {
+            HoldStart::Queued
+        } else {
+            HoldStart::Found
+        };
+        let blocked = match holder.session.filter(|_| is_deadlock) {
+            Some(session) => revision.waits().blocked_by_session(session),
+            None => revision.waits().blocked_by_lock(path),
+        };
+
+        Some(Culprit {
+            czxid: holder.czxid,
+            client: contender(holder, false),
+            lock: path.clone(),
+            since,
+            start,
+            until: state.at,
+            end: None,
+            blocked,
+        })
+    };
+
+    let key = cause.key();
+    let mut locks = cause.finding.locks();
+    locks.retain(|lock| {
+        is_deadlock || cause.finding.has_holders() && key == ProblemKey::of_lock(lock)
+    });
+    locks
+        .into_iter()
+        .take(MAX_HOLDERS)
+        .filter_map(culprit)
+        .collect()
+}
+
+fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
+    let state = revision.full();
+    let finding = cause
+        .findings()
+        .find(|finding| finding.code() == FindingCode::PoisonLoop)?;
+    let queue = finding.about.path()?;
+    let znode = finding.members.first()?;
+
+    let (data, is_whole) = if let Some(item) = state.tree.get(znode) {
+        let record = Some(item.record()).filter(|record| record.readable)?;
+        (
+            item_data(state.queue(queue)?.item_kind, &record.data),
+            item.has_whole_data(),
+        )
+    } else {
+        // A returning item has no znode while a consumer has it.
+        let items = state.observations.returning_items.get(queue)?;
+        let mut items = items.returning(state.thresholds.returns, state.at);
+        let item = items.find(|item| &*item.znode.name == znode.name())?;
+        (
+            item_data(state.queue(queue)?.item_kind, item.data.as_deref()?),
+            true,
+        )
+    };
+
+    Some(ProblemItem {
+        znode: znode.clone(),
+        data: Some(Bytes(
+            data[..data.len().min(ProblemItem::MAX_BYTES)].to_vec(),
+        )),
+        truncated: !is_whole || data.len() > ProblemItem::MAX_BYTES,
+    })
 }
 
 fn contender(member: Member, is_waiter: bool) -> ProblemClient {

@@ -168,3 +168,24 @@ fn lost_server_explains_the_risk_to_the_quorum() {
     assert_eq!(keys(&causes), ["server:zk3:2181"]);
     assert_eq!(causes[0].finding.severity, Severity::Critical);
 }
+
+#[test]
+fn lock_that_changes_hands_has_no_culprit() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &twenty_from(1));
+    zk.advance(700);
+    let stuck = zk.revision();
+
+    let culprits = causes(&stuck).remove(0).culprits;
+    let culprits: Vec<_> = culprits
+        .iter()
+        .map(|culprit| (culprit.client.session.unwrap().0, culprit.blocked))
+        .collect();
+    assert_eq!(culprits, [(1, 19)]);
+
+    // The others still wait too long, but not because of the new holder.
+    zk.delete(&zk.nth_child("/l", 0));
+    let moving = causes(&zk.after(&stuck)).remove(0);
+    assert_eq!(moving.finding.code(), FindingCode::WaitingLong);
+    assert_eq!(moving.culprits, []);
+}

@@ -1,8 +1,10 @@
 //! The titles of problems, and their sentences once they have ended. These have no running clock and give no advice.
 
 use super::counted;
+use crate::duration::format_duration;
 use crate::fact::Client;
 use crate::finding::{DeadlockWait, FindingFact};
+use crate::problem::{Culprit, HoldEnd, HoldStart, ProblemClient};
 use crate::{Finding, FindingScope, ZnodePath};
 
 impl Finding {
@@ -40,6 +42,60 @@ impl Finding {
     pub fn past_sentence(&self) -> String {
         let sentence = self.statement.fact().map(past_sentence);
         sentence.unwrap_or_else(|| format!("Zooscope reported 1 {}.", self.code().names().0))
+    }
+}
+
+impl Culprit {
+    /// Who held the lock, where, for how long, how many clients it blocked, and who released it. Redact the culprit first.
+    pub fn sentence(&self) -> String {
+        let has_ended = matches!(self.end, Some(HoldEnd::Left | HoldEnd::Released { .. }));
+        let bound = match self.start {
+            HoldStart::Acquired if has_ended => "",
+            HoldStart::Queued if has_ended => "up to ",
+            HoldStart::Queued => "about ",
+            HoldStart::Acquired | HoldStart::Found => "at least ",
+        };
+        let verb = if self.end.is_some() {
+            "held"
+        } else {
+            "has held"
+        };
+        let blocked = match self.blocked {
+            0 => String::new(),
+            count => format!(" and blocked {}", counted(count, "client")),
+        };
+        let release = match &self.end {
+            Some(HoldEnd::Released { user }) => {
+                format!(
+                    " {} released it.",
+                    user.as_deref().unwrap_or("The local user")
+                )
+            }
+            _ => String::new(),
+        };
+
+        format!(
+            "{} {verb} {} for {bound}{}{blocked}.{release}",
+            client_and_host(&self.client),
+            self.lock,
+            format_duration(self.held_ms())
+        )
+    }
+}
+
+/// For the start of a sentence.
+fn client_and_host(client: &ProblemClient) -> String {
+    let name = match (&client.name, client.session) {
+        (Some(name), _) => name.clone(),
+        (None, Some(session)) => format!("Session {session}"),
+        (None, None) => client.znode.name().to_owned(),
+    };
+    let address = client.address.as_deref();
+    let host = address.map(|address| address.rsplit_once(':').map_or(address, |(host, _)| host));
+
+    match host {
+        Some(host) if host != name => format!("{name} on {host}"),
+        _ => name,
     }
 }
 
