@@ -27,9 +27,9 @@ use zooscope_protocol::api::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::event::EventNote;
-use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::fact::{Client, Statement, Verbatim};
 use zooscope_protocol::redact::{Masks, Redact as _};
-use zooscope_protocol::{Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
+use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
 use zooscope_system::error_chain;
 use zooscope_system::retention::RetentionClock;
 use zooscope_system::storage::FileError;
@@ -196,6 +196,28 @@ impl AuditLog {
             ..action.clone()
         };
         self.append(entry).await
+    }
+
+    /// The detail that names the client whose lock a plan takes. `None` for other plans.
+    pub fn release_detail(&self, plan: &Plan) -> Option<AuditDetail> {
+        let named = plan.deleted_znodes().find(|znode| znode.identity.is_some());
+        let holder = named.or_else(|| plan.deleted_znodes().next())?;
+        let name = holder.identity.as_deref();
+        let name = name.map(|name| &name[..name.floor_char_boundary(self.config.data_bytes)]);
+        let client = Client::new(
+            &holder.path,
+            name.filter(|name| !name.is_empty()),
+            holder.session,
+        );
+
+        match plan.action {
+            Action::Release(_) => Some(AuditDetail::LockReleased {
+                lock: (&plan.scope).into(),
+                client,
+            }),
+            Action::Evict(_) => Some(AuditDetail::ClientEvicted { client }),
+            _ => None,
+        }
     }
 
     /// Saves znodes that an action is about to change or delete. If this fails, the action must stop.

@@ -169,6 +169,26 @@ async fn timeline_names_who_released_a_lock() {
             &["worker-1 held", "then force-released by ann"],
         )
         .await;
+    browser
+        .wait_for_text(
+            "[data-testid=release-marks]",
+            "Force-released from worker-1",
+        )
+        .await;
+    assert!(
+        browser
+            .count("[data-testid=timeline] .time-chart .mark-release")
+            .await
+            > 0
+    );
+
+    open_screen(&browser, &fixture.console, "audit?q=worker-1").await;
+    browser
+        .wait_for_text(
+            "[data-testid=audit-row]",
+            "Released /app/billing from worker-1",
+        )
+        .await;
     browser.close().await;
 }
 

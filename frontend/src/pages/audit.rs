@@ -6,6 +6,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPage};
+use zooscope_protocol::audit::AuditDetailCode;
 
 use crate::components::{
     FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
@@ -40,8 +41,11 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     Column::new("c-kind", "Action", |entry| {
         view! { <span class="kind">{text::audit_kind(entry.kind)}</span> }.into_any()
     }),
-    Column::new("c-path mono", "Path", |entry| {
-        entry.path.as_deref().map(path_text).into_any()
+    Column::new("c-path mono", "Path", |entry| match lost_lock(&entry) {
+        Some(sentence) => {
+            view! { <span class="cut" title=sentence.clone()>{sentence.clone()}</span> }.into_any()
+        }
+        None => entry.path.as_deref().map(path_text).into_any(),
     }),
     Column::new("c-why soft fill", "Reason", |entry| {
         let ticket = entry.ticket.as_deref().map(|ticket| {
@@ -56,6 +60,16 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         outcome_badge(&entry).into_any()
     }),
 ];
+
+/// The lock and the client that lost it. The name of the holder's znode would show neither.
+fn lost_lock(entry: &AuditEntry) -> Option<String> {
+    let detail = entry.detail.as_ref()?;
+    let names_client = matches!(
+        detail.code(),
+        AuditDetailCode::LockReleased | AuditDetailCode::ClientEvicted
+    );
+    names_client.then(|| escape_invisible(&text::as_sentence(&detail.to_string())))
+}
 
 /// The pages that were loaded so far.
 #[derive(Clone, Debug, Default)]
@@ -213,8 +227,8 @@ pub(crate) fn Audit() -> impl IntoView {
                 <h1>"Audit"</h1>
                 <span class="spacer"></span>
                 <FilterField
-                    hint="user, path, reason, ticket"
-                    label="Filter the audit log by user, path, reason, ticket or ID"
+                    hint="user, path, client, reason"
+                    label="Filter the audit log by user, path, client, reason, ticket or ID"
                 />
                 {filter_controls(router, has_several_clusters)}
                 {export_links(filters)}

@@ -145,6 +145,22 @@ pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
     holds
 }
 
+/// When a user of the console took the lock from a holder, with the holder's name. The oldest first.
+pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timestamp, String)> {
+    let release = |contender: &RecordedContender| {
+        let is_forced =
+            contender.acquired.is_some() && contender.end == Some(ContenderEnd::ConsoleAction);
+        let at = contender
+            .ended
+            .filter(|at| is_forced && range.contains(*at))?;
+        Some((at, contender_name(contender)))
+    };
+
+    let mut releases: Vec<_> = timeline.contenders.iter().filter_map(release).collect();
+    releases.sort_unstable();
+    releases
+}
+
 /// The edges and holder names of the bars that are wide enough for a label.
 pub fn hold_names(
     timeline: &LockTimeline,

@@ -549,7 +549,12 @@ async fn record_verdict(
                 false => AuditDetail::HolderKeptLock,
             });
             let created = commit.created.first().map(|(_, new)| new);
-            (Outcome::Done, commit.caveat().or(gone), created)
+            let release = || app.audit.release_detail(plan?);
+            (
+                Outcome::Done,
+                commit.caveat().or(gone).or_else(release),
+                created,
+            )
         }
         Err(Failure::Refused { refusal, .. }) => {
             let refusal = refusal.clone();

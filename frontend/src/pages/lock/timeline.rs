@@ -19,8 +19,8 @@ use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes
 use crate::router::{Router, UrlOption, encode};
 use crate::state::{Clock, ClusterState, Fetch, History, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
-    DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds,
-    lanes, lock_at, mark_shapes, worst_hold,
+    DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, forced_releases, frame, gap_sides,
+    hold_names, holds, lanes, lock_at, mark_shapes, worst_hold,
 };
 use crate::{api, text};
 
@@ -256,6 +256,12 @@ impl TimelineState {
 
         let ensemble = self.with(|timeline, _| mark_shapes(range, &timeline.marks));
         let mut marks = ensemble.unwrap_or_default();
+        let releases = self.with(|timeline, _| forced_releases(timeline, range));
+        let releases = releases
+            .into_iter()
+            .flatten()
+            .map(|(at, _)| range.position(at));
+        marks.extend(releases.map(|position| ("mark-release", frame((position, position)))));
         marks.push(("cursor", frame((position, position))));
         marks
     }
@@ -317,12 +323,35 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             {tools(state)}
             {dynamic(body)}
             {dynamic(move || state.with(|timeline, _| mark_legend(&timeline.marks))?)}
+            {dynamic(move || release_legend(state))}
             {dynamic(outdated)}
             {dynamic(move || selected_note(state))}
             {dynamic(move || state.with(|timeline, _| durations(timeline)))}
         </div>
     }
     .into_any()
+}
+
+/// Names the holders of the latest forced releases.
+fn release_legend(state: TimelineState) -> Option<AnyView> {
+    const MAX_ENTRIES: usize = 6;
+
+    let range = state.range.get();
+    let releases = state.with(|timeline, _| forced_releases(timeline, range))?;
+    let entry = |(at, holder): &(Timestamp, String)| {
+        legend_entry(
+            "mark-release",
+            &format!("{} Force-released from {holder}", short_time(*at)),
+        )
+    };
+
+    let earlier = releases.len().saturating_sub(MAX_ENTRIES);
+    let entries: Vec<_> = releases.iter().skip(earlier).map(entry).collect();
+    let earlier = (earlier > 0).then(|| format!("and {earlier} earlier"));
+
+    (!releases.is_empty()).then(|| {
+        view! { <p class="legend quiet marks" data-testid="release-marks">{entries} {earlier}</p> }.into_any()
+    })
 }
 
 /// The user who force-released a hold. The recording has no users, but the audit log does.

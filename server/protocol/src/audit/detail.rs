@@ -1,6 +1,6 @@
 //! The details of audit entries. The log stores them as JSON, so a changed variant turns old entries into plain sentences.
 
-use crate::fact::{FactPath, Statement, Verbatim, fact};
+use crate::fact::{Client, FactPath, Statement, Verbatim, fact};
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 
 fact!(
@@ -14,6 +14,15 @@ fact!(
         ZnodesSaved {
             count: u64,
             first: Option<FactPath>,
+        },
+        /// The client that lost the lock by a release.
+        LockReleased {
+            lock: FactPath,
+            client: Client,
+        },
+        /// The client that lost its locks by an eviction.
+        ClientEvicted {
+            client: Client,
         },
         /// After a request to release.
         HolderReleased,

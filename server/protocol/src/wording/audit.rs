@@ -13,6 +13,14 @@ impl Wording for AuditDetail {
                 first: Some(path),
             } => format!("`{}` was saved", path.text()),
             Self::ZnodesSaved { count, .. } => format!("{count} znodes were saved"),
+            Self::LockReleased { lock, client } => format!(
+                "released {} from {}",
+                lock.text(),
+                client.label_in_sentence(&[])
+            ),
+            Self::ClientEvicted { client } => {
+                format!("released the locks of {}", client.label_in_sentence(&[]))
+            }
             Self::HolderReleased => "the holder released the lock".to_owned(),
             Self::HolderKeptLock => "the holder did not release the lock in time".to_owned(),
             Self::ZnodesSkipped {

@@ -1,4 +1,4 @@
-use super::{assert_sentences, path};
+use super::{assert_sentences, client, path};
 use crate::action::refusal::ExecutionRefusal;
 use crate::audit::AuditDetail::{self, *};
 use crate::fact::Verbatim;
@@ -28,6 +28,11 @@ fn actions() -> Vec<AuditDetail> {
             count: 12,
             first: Some(path("config")),
         },
+        LockReleased {
+            lock: path("locks/pay"),
+            client: client(),
+        },
+        ClientEvicted { client: client() },
         HolderReleased,
         HolderKeptLock,
         ZnodesSkipped {
