@@ -1,4 +1,4 @@
-//! The wait graph: how many contenders each lock and session blocks, and which sessions wait for each other.
+//! The wait graph: how many clients each lock and session blocks, and which sessions wait for each other.
 //!
 //! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
 //! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
@@ -127,19 +127,29 @@ impl Waits {
         })
     }
 
+    /// The number of waiters whose client also waits for another lock, and is counted there.
+    pub(crate) fn repeated_waiters(&self) -> u32 {
+        let sessions = self.input.sessions.iter();
+        saturating_u32(
+            sessions
+                .map(|session| session.waits.len() - session.waiting_threads())
+                .sum::<usize>(),
+        )
+    }
+
     fn direct_waiters(&self, session: SessionId) -> u32 {
         let index = self.input.session_index(session);
         index.map_or(0, |index| saturating_u32(self.input.direct_waiters(index)))
     }
 
-    /// The number of contenders that wait for a lock, directly or through other locks.
+    /// The number of clients that wait for a lock, directly or through other locks.
     pub(crate) fn blocked_by_lock(&self, path: &ZnodePath) -> u32 {
         self.input
             .lock_index(path)
             .map_or(0, |index| self.blocked_by_lock[index])
     }
 
-    /// The number of contenders that wait for a session, directly or through other sessions.
+    /// The number of clients that wait for a session, directly or through other sessions.
     pub(crate) fn blocked_by_session(&self, session: SessionId) -> u32 {
         self.input
             .session_index(session)

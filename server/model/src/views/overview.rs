@@ -98,7 +98,9 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     Overview {
         locks: saturating_u32(revision.locks().count()),
         contended: saturating_u32(contended.len()),
-        waiter_count: blocked.fold(0, u32::saturating_add),
+        waiter_count: blocked
+            .fold(0, u32::saturating_add)
+            .saturating_sub(waits.repeated_waiters()),
         queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
         items: item_count(revision),
         findings: listed.rows,

@@ -1,13 +1,15 @@
-//! How many contenders each lock and each session blocks, directly or through others.
+//! How many clients each lock and each session blocks, directly or through others.
 //!
 //! The edges of the graph lead from a session to the locks that it holds and to the waiters right behind its own, from a lock to the waiters that
 //! wait for its holders, and from a waiter to its session. A node blocks the waiters that can be reached from it. Most of the graph is a forest,
 //! where sums suffice; only nodes that can be reached in several ways need a search.
+//!
+//! A session that waits for two locks is one client. Several waiters of one session at one lock are threads, and each is a client.
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 
-use super::input::WaitInput;
+use super::input::{LockSession, WaitInput};
 use crate::saturating_u32;
 
 /// The total number of search steps. After that, waiters that are reached in several ways are counted several times.
@@ -28,25 +30,12 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
         nodes += lock.waiters.len();
     }
 
-    let reachable = Reachability::of(&graph(input, &first_waiters, nodes), sessions + locks);
-    // In a cycle a session can reach its own waiters, but it does not block itself.
-    let own = |session: usize| {
-        let waiters = input.sessions[session]
-            .waits
-            .iter()
-            .map(|(lock, index)| first_waiters[*lock] + index);
-        let component = reachable.component[session];
-        waiters
-            .filter(|waiter| reachable.component[*waiter] == component)
-            .count()
-    };
+    let reachable = Reachability::of(&graph(input, &first_waiters, nodes), &weights(input));
 
-    let by_session = (0..sessions).map(|session| {
-        saturating_u32(
-            reachable
-                .waiters_behind(session)
-                .saturating_sub(own(session)),
-        )
+    // A session does not block itself.
+    let by_session = input.sessions.iter().enumerate().map(|(index, session)| {
+        let own = session.waiting_threads();
+        saturating_u32(reachable.waiters_behind(index).saturating_sub(own))
     });
 
     let by_lock = input.locks.iter().enumerate().map(|(index, lock)| {
@@ -57,6 +46,16 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
         )
     });
     (by_lock.collect(), by_session.collect())
+}
+
+/// The clients that each node stands for. A waiter with a session is counted there.
+fn weights(input: &WaitInput) -> Vec<usize> {
+    let sessions = input.sessions.iter().map(LockSession::waiting_threads);
+    let locks = input.locks.iter().map(|_| 0);
+    let waiters = input.locks.iter().flat_map(|lock| &lock.waiters);
+    let waiters = waiters.map(|waiter| usize::from(waiter.session.is_none()));
+
+    sessions.chain(locks).chain(waiters).collect()
 }
 
 fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
@@ -98,8 +97,7 @@ struct Reachability {
 }
 
 impl Reachability {
-    /// The nodes from `first_waiter` on are waiters.
-    fn of(graph: &Graph, first_waiter: usize) -> Self {
+    fn of(graph: &Graph, weights: &[usize]) -> Self {
         // A component comes after those that can be reached from it.
         let components = kosaraju_scc(graph);
         let mut component = vec![0; graph.node_count()];
@@ -107,7 +105,7 @@ impl Reachability {
         for (index, nodes) in components.iter().enumerate() {
             for node in nodes {
                 component[node.index()] = index;
-                own_waiters[index] += usize::from(node.index() >= first_waiter);
+                own_waiters[index] += weights[node.index()];
             }
         }
 

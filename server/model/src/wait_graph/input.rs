@@ -44,7 +44,7 @@ pub(super) struct LockSession {
     identity: Option<Identity>,
     /// The indexes of the locks that it holds.
     pub(super) holds: Vec<usize>,
-    /// The locks for which it waits, each with its index among the waiters.
+    /// The locks for which it waits, in their order, each with its index among the waiters.
     pub(super) waits: Vec<(usize, usize)>,
 }
 
@@ -65,6 +65,12 @@ pub(crate) trait Shown {
 }
 
 impl LockSession {
+    /// The highest number of its waiters at one lock. A client that waits for two locks counts once.
+    pub(super) fn waiting_threads(&self) -> usize {
+        let by_lock = self.waits.chunk_by(|(lock, _), (other, _)| lock == other);
+        by_lock.map(<[_]>::len).max().unwrap_or(0)
+    }
+
     /// `None` if the name comes from a znode that is hidden or masked.
     pub(super) fn visible_name(&self, shown: &impl Shown) -> Option<String> {
         let identity = self.identity.as_ref()?;

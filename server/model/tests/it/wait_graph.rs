@@ -520,7 +520,7 @@ fn blocked_contenders_are_counted_transitively() {
 }
 
 #[test]
-fn contender_blocked_in_two_ways_counts_once() {
+fn client_blocked_in_two_ways_counts_once() {
     let mut zk = TestTree::default();
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[1, 2]);
@@ -529,11 +529,24 @@ fn contender_blocked_in_two_ways_counts_once() {
     let revision = zk.revision();
     assert_eq!(
         blocked_total(&revision, 1),
-        3,
-        "two contenders of session 2 and one of session 3"
+        2,
+        "session 2, which waits for two locks, and session 3"
     );
+    assert_eq!(crate::support::overview(&revision).waiter_count, 2);
     assert_eq!(blocked_total(&revision, 2), 1);
     assert_eq!(deadlocks(&revision), []);
+}
+
+#[test]
+fn threads_at_one_lock_are_several_clients() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2]);
+    zk.kazoo("/l/b", &[3, 2]);
+    zk.ephemeral(&format!("/l/b/{}__lock__0000000002", hex(70)), 2);
+
+    let revision = zk.revision();
+    assert_eq!(blocked_total(&revision, 3), 2);
+    assert_eq!(crate::support::overview(&revision).waiter_count, 2);
 }
 
 #[test]
