@@ -1,5 +1,6 @@
 //! The sentence at the top of a lock's page.
 
+use zooscope_protocol::duration::format_upper_bound;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
 
 use crate::format::{format_duration_seconds, identity_name, member_name};
@@ -44,9 +45,13 @@ fn tenure(lock: &Lock, holder: &Member, now: Timestamp) -> String {
         return format!("{client} {present}{others}");
     };
 
-    let bound = if lock.held_seen { "" } else { "up to " };
-    let duration = format_duration_seconds(since.millis_until(now));
-    format!("{client} {perfect} for {bound}{duration}{others}")
+    // The finding on the same page has the same upper bound.
+    let millis = since.millis_until(now);
+    let duration = match lock.held_seen {
+        true => format_duration_seconds(millis),
+        false => format!("up to {}", format_upper_bound(millis)),
+    };
+    format!("{client} {perfect} for {duration}{others}")
 }
 
 fn client_and_host(member: &Member) -> String {
@@ -102,7 +107,7 @@ mod tests {
         };
         assert_eq!(
             lock_headline(&shared, Some(&ann), NOW),
-            "ann on 10.2.0.7 has held this lock for up to 16m 43s, with 2 other holders."
+            "ann on 10.2.0.7 has held this lock for up to 17m, with 2 other holders."
         );
     }
 

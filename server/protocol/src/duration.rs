@@ -18,3 +18,16 @@ pub fn format_duration(millis: u64) -> String {
         format!("{days}d {:02}h", hours % 24)
     }
 }
+
+/// An upper bound for a duration that still grows, so that it rarely changes: `10m`, `3h` or `4d`.
+pub fn format_upper_bound(millis: u64) -> String {
+    let minutes = millis / 60_000 + 1;
+    let hours = minutes.div_ceil(60);
+    if minutes < 120 {
+        format!("{minutes}m")
+    } else if hours < 48 {
+        format!("{hours}h")
+    } else {
+        format!("{}d", hours.div_ceil(24))
+    }
+}

@@ -240,9 +240,10 @@ fn held_long(
 ) -> String {
     let period = match max_minutes {
         None => format!("since {since:#}"),
-        Some(minutes @ ..120) => format!("for up to {minutes}m"),
-        Some(minutes @ ..2_880) => format!("for up to {}h", minutes.div_ceil(60)),
-        Some(minutes) => format!("for up to {}d", minutes.div_ceil(1_440)),
+        Some(minutes) => {
+            let millis = u64::from(minutes.saturating_sub(1)) * 60_000;
+            format!("for up to {}", crate::duration::format_upper_bound(millis))
+        }
     };
     let waiters = match waiter_count {
         1 => "1 client waits".to_owned(),
