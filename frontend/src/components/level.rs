@@ -23,12 +23,9 @@ pub(crate) fn worst_level(findings: &[Finding]) -> Level {
         .unwrap_or(Level::Ok)
 }
 
-/// A probable election is as quiet as its lock.
+/// The command line, alerts and reports show the same severity.
 pub(crate) fn problem_level(problem: &ProblemRow) -> Level {
-    match problem.harm.level {
-        HarmLevel::ProbableElection => Level::Info,
-        _ => level_of(problem.finding.severity),
-    }
+    level_of(problem.finding.severity)
 }
 
 /// The level of the problem that a lock belongs to.
