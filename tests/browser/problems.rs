@@ -105,6 +105,9 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .wait_for_texts("[data-testid=deadlock]", &["ann", "bob"])
         .await;
+    browser
+        .wait_for_text("[data-testid=moment-problem]", "At this time: 1 deadlock")
+        .await;
     browser.close().await;
 }
 

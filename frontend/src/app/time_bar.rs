@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::moment::parse_moment;
+use zooscope_protocol::problem::HarmLevel;
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::scoped_timeout;
 use crate::components::{
-    Icon, dynamic, icon_button, latest, level_mark, level_of, local_and_utc, local_time,
-    option_control, short_time, time_axis, time_chart,
+    Icon, dynamic, icon_button, latest, level_mark, local_and_utc, local_time, option_control,
+    problem_level, short_time, time_axis, time_chart,
 };
+use crate::format::escape_invisible;
 use crate::router::{Page, Router, SPAN};
-use crate::state::{CHART_SPANS, History, Stream, shows_files, utc_offset_minutes};
+use crate::state::{CHART_SPANS, History, OpenProblems, Stream, shows_files, utc_offset_minutes};
 use crate::text;
 use crate::timeline::{Shape, frame, gap_sides, total_shape};
 
@@ -273,9 +275,10 @@ fn scrubber(
     .into_any()
 }
 
-/// The gap or the incident at the shown moment.
+/// The gap or the worst problem at the shown moment.
 fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
     let router = expect_context::<Router>();
+    let problems = expect_context::<OpenProblems>();
     if let Some(gap) = history.gap_at(at) {
         let note = view! {
             <span class="strong">"No data."</span> " " {gap.cause} " You see the last known state."
@@ -283,23 +286,28 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
         return Some(note.into_any());
     }
 
-    let is_current = |incident: &&Incident| {
-        incident.since <= at && incident.until.is_none_or(|until| at < until)
-    };
+    // While the scrubber is dragged, the list is that of another moment.
+    let is_loaded = expect_context::<Stream>().clock.moment.get() == Some(at);
+    let worst = problems.current(|list| list.items.first().cloned())??;
+    if !is_loaded || worst.harm.level <= HarmLevel::Info {
+        return None;
+    }
 
-    let incident = history.with_incidents(|incidents| {
-        incidents
-            .iter()
-            .filter(is_current)
-            .max_by_key(|incident| incident.finding.severity)
-            .cloned()
-    })?;
-
-    let scope = incident.finding.about.path().map(ToString::to_string);
+    let locks: Vec<&str> = worst
+        .finding
+        .deadlocked_locks()
+        .into_iter()
+        .map(ZnodePath::as_str)
+        .collect();
+    let scope = worst
+        .finding
+        .about
+        .path()
+        .map_or_else(|| locks.join(", "), ToString::to_string);
     let note = view! {
-        <a class="link" href=router.live_href(Page::Problems)>
-            {level_mark(level_of(incident.finding.severity))} " "
-            "At this time: " {text::finding_count(incident.finding.code(), 1)} " " <span class="mono">{scope}</span>
+        <a class="link" href=router.live_href(Page::Problems) data-testid="moment-problem">
+            {level_mark(problem_level(&worst))} " "
+            "At this time: " {text::finding_count(worst.finding.code(), 1)} " " <span class="mono">{escape_invisible(&scope)}</span>
         </a>
     };
     Some(note.into_any())
