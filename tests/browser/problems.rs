@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::browser::Browser;
 use harness::zookeeper::options;
-use harness::{Fixture, ObjectState, Peer};
+use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
 
 use crate::appearance::check_appearance;
@@ -60,7 +60,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .wait_for_texts(PAGE, &["Consequences", "Clients"])
         .await;
     check_appearance(&browser, "problem").await;
-    assert_report_is_copied(&browser).await;
+    assert_report_is_copied(&browser, &["ann", "bob", "/app/mail"]).await;
 
     browser
         .click_selector(&format!("{deadlock} [data-testid=release-button]"))
@@ -111,7 +111,62 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser.close().await;
 }
 
-async fn assert_report_is_copied(browser: &Browser) {
+#[tokio::test]
+async fn hung_holder_is_named_before_and_after_its_release() {
+    /// The default thresholds need up to a minute.
+    const BANNER_TIMEOUT: Duration = Duration::from_secs(100);
+
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    open_screen(&browser, &fixture.console, "overview").await;
+    kazoo
+        .queue_for_lock(
+            &fixture.client().await,
+            "/mylockpath",
+            &["my-identifier", "waiter"],
+        )
+        .await;
+
+    let release = format!("{BANNER} [data-testid=release-button]");
+    eventually(
+        "the banner offers the release",
+        BANNER_TIMEOUT,
+        async || {
+            let buttons = browser.count(&release).await;
+            if buttons == 1 { Ok(()) } else { Err(buttons) }
+        },
+    )
+    .await;
+    let banner = browser
+        .wait_for_texts(BANNER, &["my-identifier", "/mylockpath"])
+        .await;
+    assert!(!banner.contains("normal"), "{banner}");
+
+    browser.click_selector(&release).await;
+    assert!(plan_text(&browser).await.contains("my-identifier"));
+    confirm_plan(&browser, "the holder hangs", "mylockpath").await;
+    kazoo.wait_for_state("waiter", ObjectState::Holding).await;
+
+    let culprit = [
+        "my-identifier on 127.0.0.1 held /mylockpath for ",
+        "and blocked 1 client. The local user released it.",
+    ];
+    open_screen(&browser, &fixture.console, "problems").await;
+    let row = format!("{ROW}[data-problem='lock:/mylockpath']");
+    browser.wait_for_texts(&row, &culprit).await;
+
+    browser
+        .click_selector(&format!("{row} [data-testid=problem-link]"))
+        .await;
+    browser
+        .wait_for_text("[data-testid=incident]", "the holder hangs")
+        .await;
+    assert_report_is_copied(&browser, &culprit).await;
+    browser.close().await;
+}
+
+async fn assert_report_is_copied(browser: &Browser, parts: &[&str]) {
     browser
         .script("navigator.clipboard.writeText = async text => { window.copied = text }")
         .await;
@@ -119,7 +174,7 @@ async fn assert_report_is_copied(browser: &Browser) {
     browser.wait_for_text(".toasts", "Copied the report").await;
 
     let report: String = browser.script_as("return window.copied").await;
-    for part in ["ann", "bob", "/app/mail"] {
+    for part in parts {
         assert!(report.contains(part), "{part}: {report}");
     }
 }

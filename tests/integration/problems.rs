@@ -1,13 +1,24 @@
-//! Problems in the stream.
+//! Problems in the stream, their culprits, and their reports.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use harness::Fixture;
+use harness::lock_fixture::release_action;
 use harness::stream::StreamClient;
+use harness::zookeeper::{options, wait_for_children};
+use harness::{ApiClient, Fixture, ObjectState, Peer, TIMEOUT, eventually};
+use reqwest::header::ACCEPT;
+use serde_json::json;
+use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::api::AuditPage;
+use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::ensemble::EnsembleHealth;
-use zooscope_protocol::problem::{ProblemKey, ProblemList};
+use zooscope_protocol::problem::{
+    ProblemDetail, ProblemKey, ProblemList, ProblemRow, ProblemState,
+};
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{Content, FindingCode, Timestamp, View};
+use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
+
+use crate::auth::start_with_users;
 
 /// A hold is a warning after two seconds, and so is a wait.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 2, 3600]\nwaiting_s = [1, 2, 3600]\n";
@@ -92,4 +103,218 @@ async fn stream_follows_problems_through_an_outage() {
             is_unknown,
         )
         .await;
+}
+
+async fn wait_for_problem(
+    user: &ApiClient,
+    key: &str,
+    check: impl Fn(&ProblemRow) -> bool,
+) -> ProblemRow {
+    let url = format!("/clusters/test/problems/at?key={key}");
+    let detail = user.wait_for_json(&url, |detail: &ProblemDetail| check(&detail.problem));
+    detail.await.problem
+}
+
+/// Waits until the report has a text. The recording is up to a second behind.
+async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
+    let url = format!("/clusters/test/problems/at?key={key}");
+
+    eventually(&format!("the report has `{part}`"), TIMEOUT, async || {
+        let request = user.request("GET", &url).header(ACCEPT, "text/markdown");
+        let report = user.send(request).await.text;
+        if report.contains(part) {
+            Ok(report)
+        } else {
+            Err(report)
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn cured_problem_keeps_its_culprit() {
+    const LOCK: &str = "/locks/pay";
+    const KEY: &str = "lock:/locks/pay";
+    const VICTIMS: [&str; 3] = ["ok-1", "ok-2", "ok-3"];
+
+    // The victims of the hold have waited too long, but their own holds are short.
+    let thresholds = "[thresholds]\nheld_s = [4, 4, 3600]\nwaiting_s = [1, 4, 3600]\n";
+    let mask = "[[mask]]\npath = '/locks/**'\nunless = 'operator'\n";
+    let fixture = start_with_users(&format!("{thresholds}{mask}")).await;
+    let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
+    let kazoo = fixture.kazoo().await;
+    let names = [["hung"].as_slice(), &VICTIMS].concat();
+    let sessions = kazoo
+        .queue_for_lock(&fixture.client().await, LOCK, &names)
+        .await;
+
+    wait_for_problem(&ann, KEY, |row| row.since.is_some()).await;
+    let holder = ann.wait_for_holder(LOCK).await;
+    ann.execute_action(&release_action(&holder)).await;
+
+    // The last victim is the problem for a moment.
+    kazoo.wait_for_state("ok-1", ObjectState::Holding).await;
+    let aftermath = wait_for_problem(&ann, KEY, |row| !row.culprits.is_empty()).await;
+    assert!(
+        aftermath.sentence.contains("ann released it."),
+        "{aftermath:?}"
+    );
+    for victim in VICTIMS {
+        kazoo.wait_for_state(victim, ObjectState::Holding).await;
+        let has_lock = |lock: &Lock| {
+            lock.holders
+                .iter()
+                .any(|holder| holder.identity.as_deref() == Some(victim))
+        };
+        ann.wait_for_lock(LOCK, has_lock).await;
+        kazoo.release(victim).await.unwrap();
+    }
+
+    let row = wait_for_problem(&ann, KEY, |row| row.state == ProblemState::Resolved).await;
+    let culprit = &row.culprits[0];
+    let held = format_duration(culprit.held_ms());
+    assert!(culprit.held_ms() >= 13_000, "{culprit:?}");
+    let sentence =
+        format!("hung on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
+    assert!(row.sentence.ends_with(&sentence), "{row:?}");
+    assert_eq!(row.finding.members, [holder.path]);
+
+    let report = wait_for_report(&ann, KEY, &sentence).await;
+    assert_roles(&report, "hung", &VICTIMS);
+    assert_eq!(
+        report.matches(" requested /locks/pay").count(),
+        1,
+        "{report}"
+    );
+    assert!(report.contains("ok-1, ok-2, ok-3 requested"), "{report}");
+
+    let masked = wait_for_report(
+        &vic,
+        KEY,
+        &format!("Session {} on 127.0.0.1 held", sessions[0]),
+    )
+    .await;
+    assert!(
+        !masked.contains("hung") && !masked.contains("ok-"),
+        "{masked}"
+    );
+
+    let audit: AuditPage = bob.get_json("/audit?q=hung").await;
+    let details = audit.items.iter().filter_map(|entry| entry.detail.as_ref());
+    let details: Vec<String> = details.map(ToString::to_string).collect();
+    assert_eq!(details, ["released /locks/pay from hung"]);
+}
+
+fn assert_roles(report: &str, holder: &str, victims: &[&str]) {
+    let clients = report.lines().filter(|line| line.contains(", session `"));
+    let roles: Vec<(&str, &str)> = clients
+        .filter_map(|line| Some((line.split(' ').nth(1)?, line.rsplit_once(": ")?.1)))
+        .collect();
+
+    let mut expected = vec![(holder, "holder")];
+    expected.extend(
+        victims
+            .iter()
+            .map(|victim| (*victim, "waiter, then got the lock")),
+    );
+    assert_eq!(roles, expected, "{report}");
+}
+
+#[tokio::test]
+async fn client_that_waits_for_two_locks_counts_once() {
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
+    let observer = fixture.client().await;
+    kazoo
+        .queue_for_lock(&observer, "/locks/a", &["ann", "bob", "cid"])
+        .await;
+
+    // bob holds a second lock, for which cid waits, too.
+    for name in ["bob", "cid"] {
+        kazoo
+            .create(name, &format!("{name}-b"), "Lock", "/locks/b", json!({}))
+            .await;
+    }
+    kazoo
+        .queue_up(&observer, "/locks/b", &["bob-b", "cid-b"])
+        .await;
+    fixture
+        .console
+        .wait_for_lock("/locks/b", |lock| lock.waiter_count == 1)
+        .await;
+
+    let row = wait_for_problem(&fixture.console, "lock:/locks/a", |_| true).await;
+    assert_eq!(row.harm.blocked, 2);
+
+    let mut stream = StreamClient::open(&fixture.console).await;
+    let overview = stream.load(View::Overview).await;
+    let Some(Content::Overview(overview)) = stream.content(overview) else {
+        panic!("the content is an overview");
+    };
+    assert_eq!((overview.contended, overview.waiter_count), (2, 2));
+}
+
+#[tokio::test]
+async fn poison_report_has_the_data_unless_it_is_masked() {
+    const KEY: &str = "queue:/jobs/mail";
+    const DATA: &str = r#"{"to": "no_such@example.com"}"#;
+
+    let config = "[thresholds]\nreturns = 3\n[[mask]]\npath = '/jobs/**'\nunless = 'operator'\n";
+    let fixture = start_with_users(config).await;
+    let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
+    let kazoo = fixture.kazoo().await;
+    kazoo
+        .create_client("worker", "LockingQueue", "/jobs/mail", json!({}))
+        .await;
+    kazoo.put("worker", DATA).await;
+
+    eventually("the item is a problem", TIMEOUT, async || {
+        fail_item(&kazoo, &ann).await;
+        let list: ProblemList = ann
+            .get_json("/clusters/test/problems?code=poison_loop")
+            .await;
+        if list.total == 1 { Ok(()) } else { Err(list) }
+    })
+    .await;
+
+    let row = wait_for_problem(&ann, KEY, |row| row.since.is_some()).await;
+    let target = row.cure.unwrap().target.unwrap();
+    ann.execute_action(&Action::DeadLetter(DeadLetter { target, to: None }))
+        .await;
+    wait_for_children(&fixture.client().await, "/jobs/mail/entries", 0).await;
+
+    wait_for_problem(&ann, KEY, |row| row.state != ProblemState::Open).await;
+    wait_for_report(&ann, KEY, &format!("Its data:\n\n```\n{DATA}\n```")).await;
+    let masked = wait_for_report(&vic, KEY, "Its data is masked.").await;
+    assert!(!masked.contains("example.com"), "{masked}");
+
+    let json = vic
+        .get(&format!("/clusters/test/problems/at?key={KEY}"))
+        .await;
+    assert_eq!(
+        json.json::<ProblemDetail>().problem.item.unwrap().data,
+        None
+    );
+}
+
+/// Takes the item and gives it back. The console sees both.
+async fn fail_item(kazoo: &Peer, console: &ApiClient) {
+    let wait_until_taken = async |is_taken: bool| {
+        eventually("the console shows the claim", TIMEOUT, async || {
+            let items = console.wait_for_items("/jobs/mail", 1).await;
+            if items[0].taken_by.is_some() == is_taken {
+                Ok(())
+            } else {
+                Err(items)
+            }
+        })
+        .await;
+    };
+
+    kazoo.take("worker").await;
+    wait_until_taken(true).await;
+    kazoo
+        .command(json!({"do": "give_back", "object": "worker"}))
+        .await;
+    wait_until_taken(false).await;
 }
