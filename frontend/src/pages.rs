@@ -33,10 +33,11 @@ pub(crate) mod tree;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
-use zooscope_protocol::{FindingCode, Lock, Member, Queue, Timestamp};
+use zooscope_protocol::finding::Figure;
+use zooscope_protocol::{Lock, Member, Queue, Timestamp};
 
 use crate::components::{
-    elapsed_with_level, level_of_codes, lock_level, lower_bound_sign, sparkline,
+    elapsed_with_level, figure_level, lock_level, lower_bound_sign, sparkline,
 };
 use crate::format::Level;
 use crate::pages::list::Row;
@@ -46,7 +47,7 @@ fn time_held(lock: Row<Lock>) -> AnyView {
         lock.held_since
             .filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat))
     };
-    lock_duration(lock, since, FindingCode::HeldLong)
+    lock_duration(lock, since, Figure::TimeHeld)
 }
 
 fn longest_wait(lock: Row<Lock>) -> AnyView {
@@ -55,35 +56,26 @@ fn longest_wait(lock: Row<Lock>) -> AnyView {
             .as_ref()
             .is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat))
     };
-    let duration = lock_duration(lock, |lock| lock.waiting_since, FindingCode::WaitingLong);
+    let duration = lock_duration(lock, |lock| lock.waiting_since, Figure::LongestWait);
     view! { {lower_bound_sign(is_lower_bound)} {duration} }.into_any()
 }
 
-/// Has the colour of the lock's finding with this code.
+/// Has the colour of the lock's findings about this figure.
 fn lock_duration(
     lock: Row<Lock>,
     since: fn(&Lock) -> Option<Timestamp>,
-    code: FindingCode,
+    figure: Figure,
 ) -> AnyView {
     let level = move || {
         lock.read().as_ref().map_or(Level::Ok, |lock| {
-            level_of_codes(&lock.findings, &[code]).min(lock_level(lock))
+            figure_level(&lock.findings, figure).min(lock_level(lock))
         })
     };
     elapsed_with_level(move || lock.read().as_ref().and_then(since), level).into_any()
 }
 
 fn oldest_item_age(queue: Row<Queue>) -> AnyView {
-    let level = |queue: &Queue| {
-        level_of_codes(
-            &queue.findings,
-            &[
-                FindingCode::NoConsumer,
-                FindingCode::StuckHead,
-                FindingCode::BlockedQueue,
-            ],
-        )
-    };
+    let level = |queue: &Queue| figure_level(&queue.findings, Figure::OldestItem);
     let level = move || queue.read().as_ref().map_or(Level::Ok, level);
     elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
 }

@@ -1,8 +1,9 @@
 //! Shows a severity as an icon, a word and a colour.
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::Figure;
 use zooscope_protocol::problem::{HarmLevel, ProblemRow};
-use zooscope_protocol::{Finding, FindingCode, Lock, Severity};
+use zooscope_protocol::{Finding, Lock, Severity};
 
 use crate::components::{Icon, icon};
 use crate::format::Level;
@@ -38,10 +39,10 @@ pub(crate) fn lock_level(lock: &Lock) -> Level {
     }
 }
 
-pub(crate) fn level_of_codes(findings: &[Finding], codes: &[FindingCode]) -> Level {
+pub(crate) fn figure_level(findings: &[Finding], figure: Figure) -> Level {
     let matching = findings
         .iter()
-        .filter(|finding| codes.contains(&finding.code()));
+        .filter(|finding| finding.profile().figure == Some(figure));
     matching
         .map(|finding| level_of(finding.severity))
         .max()

@@ -4,15 +4,14 @@ pub(super) mod mark;
 mod timeline;
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::Figure;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{
-    Finding, FindingCode, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath,
-};
+use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath};
 
 use crate::components::{
     CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
-    command_line_copies, detection_note, dynamic, elapsed_with_level, error_state, keyed_rows,
-    latest, level_class, level_mark, level_of, level_of_codes, loading_state, locked_chip,
+    command_line_copies, detection_note, dynamic, elapsed_with_level, error_state, figure_level,
+    keyed_rows, latest, level_class, level_mark, level_of, loading_state, locked_chip,
     option_control, path_links, protection_note, recipe_facts, release_lock, release_member,
     show_more, system_chip, text_of, when,
 };
@@ -398,10 +397,11 @@ fn member_row(
     let findings = findings_about(path.clone(), findings);
 
     let level = move || {
-        level_of_codes(
-            &findings.read(),
-            &[FindingCode::HeldLong, FindingCode::WaitingLong],
-        )
+        let figure = match holds.get() {
+            true => Figure::TimeHeld,
+            false => Figure::LongestWait,
+        };
+        figure_level(&findings.read(), figure)
     };
 
     let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));

@@ -6,8 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{Cause, Harm, HarmLevel, ProblemKey};
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use crate::findings::changes_hands;
 use crate::revision::Revision;
@@ -141,10 +142,10 @@ impl<'a> Subjects<'a> {
             indexes.sort_by_key(|index| precedence(&findings[*index]));
 
             // A long hold explains the wait even while it is less severe.
-            let code = |index: &usize| findings[*index].code();
-            if code(&indexes[0]) == FindingCode::WaitingLong {
-                let mut codes = indexes.iter().map(code);
-                let hold = codes.position(|code| code == FindingCode::HeldLong);
+            let role = |index: &usize| findings[*index].profile().role;
+            if role(&indexes[0]) == FindingRole::Wait {
+                let mut roles = indexes.iter().map(role);
+                let hold = roles.position(|role| role == FindingRole::Hold);
                 indexes[..=hold.unwrap_or(0)].rotate_right(1);
             }
         }
@@ -209,13 +210,13 @@ impl<'a> Subjects<'a> {
 
 /// Groups the findings about the ensemble. Those of one server have one cause, and a lost server explains the risk to the quorum.
 pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
-    let is_lost = |finding: &Finding| finding.code() == FindingCode::ServerUnavailable;
+    let is_lost = |finding: &Finding| finding.profile().role == FindingRole::LostServer;
     findings.sort_by_key(|finding| (!is_lost(finding), Reverse(finding.severity)));
 
     let mut causes: Vec<Cause> = Vec::new();
     for finding in findings {
         let key = ProblemKey::of(&finding);
-        let is_risk = finding.code() == FindingCode::QuorumAtRisk;
+        let is_risk = finding.profile().role == FindingRole::FollowsLostServer;
         let explains =
             |cause: &&mut Cause| cause.key() == key || is_risk && is_lost(&cause.finding);
 
@@ -242,11 +243,12 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
 
 /// Of the findings of one lock or queue, the least is the cause.
 fn precedence(finding: &Finding) -> impl Ord + use<> {
+    let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;
-    let is_explanation = is_serious && explains_stall(finding.code());
+    let is_explanation = is_serious && role == FindingRole::ExplainsStall;
 
     // The holder explains the wait, although a wait becomes critical sooner.
-    let is_hold = finding.code() == FindingCode::HeldLong;
+    let is_hold = role == FindingRole::Hold;
     let severity = if is_hold && is_serious && !finding.may_be_election() {
         Severity::Critical
     } else {
@@ -265,32 +267,13 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
 /// Whether a finding says that a lock does not move, but not why.
 fn is_wait(finding: &Finding) -> bool {
     matches!(
-        finding.code(),
-        FindingCode::HeldLong | FindingCode::WaitingLong | FindingCode::TurnedAway
+        finding.profile().role,
+        FindingRole::Hold | FindingRole::Wait
     )
 }
 
 /// Whether every busy lock has such findings now and then. They are no problem by themselves.
 fn is_routine(finding: &Finding) -> bool {
-    let is_common = is_wait(finding) || finding.code() == FindingCode::PhantomWaiter;
+    let is_common = is_wait(finding) || finding.profile().role == FindingRole::Routine;
     is_common && finding.severity == Severity::Info
-}
-
-/// Whether a finding says why a lock or queue does not move.
-fn explains_stall(code: FindingCode) -> bool {
-    matches!(
-        code,
-        FindingCode::BlockedQueue
-            | FindingCode::BlockedSemaphore
-            | FindingCode::HolderWithoutSession
-            | FindingCode::LeakedContender
-            | FindingCode::NeverWakes
-            | FindingCode::PoisonLoop
-            | FindingCode::PossiblyAbandoned
-            | FindingCode::PredecessorGone
-            | FindingCode::SelfWait
-            | FindingCode::TakenLong
-            | FindingCode::WatchesLater
-            | FindingCode::WedgedSemaphore
-    )
 }

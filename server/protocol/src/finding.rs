@@ -9,12 +9,14 @@ use crate::redact::{Reader, Redact};
 use crate::{SessionId, TeamNote, ZnodePath};
 
 mod facts;
+mod profile;
 
 pub use facts::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockAdviceCode, DeadlockWait, Exclusion,
     FindingCode, FindingFact, ForeignChildEffect, ItemClaim, OwnedZnode, Period, QuotaUnit,
     RetryEvidence,
 };
+pub use profile::{Evidence, Figure, FindingRole, Profile};
 
 /// A problem that the console has detected. In JSON the fields of its statement are at the top level.
 ///
@@ -94,6 +96,10 @@ impl Finding {
 
     pub fn code(&self) -> FindingCode {
         self.statement.code()
+    }
+
+    pub fn profile(&self) -> Profile {
+        self.code().profile()
     }
 
     /// The path of its scope, if any, and its members.

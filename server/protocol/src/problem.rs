@@ -5,11 +5,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::finding::{Evidence, FindingRole};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
 use crate::{
-    Bytes, Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
-    ZnodePath, Zxid,
+    Bytes, Finding, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp, ZnodePath,
+    Zxid,
 };
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
@@ -288,9 +289,9 @@ impl HarmLevel {
 
     /// The same if the symptoms of the finding raise its severity.
     pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
-        match (finding.code(), severity) {
-            (FindingCode::EnsembleDown, _) => Self::EnsembleDown,
-            (FindingCode::Deadlock, _) => Self::Deadlock,
+        match (finding.profile().role, severity) {
+            (FindingRole::Outage, _) => Self::EnsembleDown,
+            (FindingRole::Deadlock, _) => Self::Deadlock,
             _ if finding.may_be_election() => Self::ProbableElection,
             (_, Severity::Critical) => Self::Critical,
             (_, Severity::Warn) => Self::Warn,
@@ -302,8 +303,7 @@ impl HarmLevel {
 impl Finding {
     /// Whether it comes from asking the servers, and not from the znodes in the mirror.
     pub fn is_about_ensemble(&self) -> bool {
-        matches!(self.about, FindingScope::Ensemble | FindingScope::Server(_))
-            || self.code() == FindingCode::QuotaNearlyFull
+        self.profile().evidence == Evidence::Ensemble
     }
 
     /// Whether it is a long hold or wait that is normal if the lock elects a leader. False if the fact is unknown.
@@ -337,12 +337,8 @@ impl Finding {
 
     /// Whether it is about a lock whose holders are known.
     pub fn has_holders(&self) -> bool {
-        // These may have clients that neither hold nor wait.
-        let has_others = matches!(
-            self.code(),
-            FindingCode::HolderWaits | FindingCode::ForeignChild | FindingCode::TwoLibraries
-        );
-        matches!(self.about, FindingScope::Lock(_)) && !has_others
+        let is_doubted = self.profile().role == FindingRole::DoubtsHolders;
+        matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
     /// Its lock, or the locks of its deadlock.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
+use zooscope_protocol::finding::{Evidence, FindingRole};
 use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::ClockReading;
 
 use super::incident_record::{IncidentRecord, is_same_kind};
@@ -21,15 +22,7 @@ const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
 /// A problem that returns within this time flaps. Its resolution is announced only after it has been gone for as long.
 const FLAP_WINDOW_MS: u64 = 10 * 60 * 1_000;
-/// The findings that need two reports of the servers, and how long these take.
-const REPORTED_CODES: [FindingCode; 6] = [
-    FindingCode::HolderWithoutSession,
-    FindingCode::NeverWakes,
-    FindingCode::PredecessorGone,
-    FindingCode::WatchesLater,
-    FindingCode::HolderWaits,
-    FindingCode::Herd,
-];
+/// How long the two reports of the servers take that some findings need.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
 /// If a holder is gone after a longer time without a sample, the end of its hold is unknown.
 const MAX_SAMPLE_GAP_MS: u64 = 5_000;
@@ -117,7 +110,7 @@ impl Incidents {
                 continue;
             };
 
-            *gone_since = if REPORTED_CODES.contains(&finding.code()) {
+            *gone_since = if finding.profile().evidence == Evidence::Reports {
                 Some(not_before(now, WATCH_REPORTS_DURATION))
             } else {
                 // After a restart, findings about queues still need their time.
@@ -178,7 +171,7 @@ impl Incidents {
         }
 
         // While the whole ensemble is down, its other problems are not reported.
-        let is_outage = |cause: &Cause| cause.finding.code() == FindingCode::EnsembleDown;
+        let is_outage = |cause: &Cause| cause.finding.profile().role == FindingRole::Outage;
         if causes.iter().any(is_outage) {
             let records = self.open_records();
             let unknown = records.filter(|record| record.finding.is_about_ensemble());
@@ -618,7 +611,7 @@ mod tests {
 
     use zooscope_protocol::fact::Statement;
     use zooscope_protocol::problem::{HoldStart, ProblemClient};
-    use zooscope_protocol::{FindingFact, SessionId};
+    use zooscope_protocol::{FindingCode, FindingFact, SessionId};
 
     use super::*;
     use crate::recorder::summary::SummaryDatabase;

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
     Cause, Culprit, HarmLevel, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{Finding, FindingCode, Timestamp};
+use zooscope_protocol::{Finding, Timestamp};
 
 use super::incident_record::IncidentRecord;
 
@@ -277,15 +278,13 @@ fn row(
 /// The current facts, or what happened. `culprits` are those whose hold has ended, the worst first.
 fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
     let is_released = |culprit: &&Culprit| matches!(culprit.end, Some(HoldEnd::Released { .. }));
+    let role = finding.profile().role;
     let named = culprits
         .iter()
         .find(is_released)
-        .filter(|_| finding.code() == FindingCode::Deadlock);
+        .filter(|_| role == FindingRole::Deadlock);
     let culprit = named.or(culprits.first()).map(Culprit::sentence);
-    let is_wait = matches!(
-        finding.code(),
-        FindingCode::HeldLong | FindingCode::WaitingLong
-    );
+    let is_wait = matches!(role, FindingRole::Hold | FindingRole::Wait);
 
     match (state, culprit) {
         (ProblemState::Open, None) => finding.statement.to_string(),

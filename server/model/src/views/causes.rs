@@ -253,21 +253,20 @@ fn lock_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
         return Some(new_cure(CureKind::MarkElection, path, None));
     }
 
-    match finding.code() {
-        FindingCode::HeldLong | FindingCode::PossiblyAbandoned | FindingCode::TurnedAway => {
-            release(revision, path, finding.members.first()?)
-        }
-        FindingCode::WaitingLong => {
-            let holders = state.lock(path)?.rule.holders(&state.directory(path)?, 1);
-            let holder = holders.first()?;
-
-            // A lock that changes hands is only busy: the next holder would keep it just as long.
-            let tenure = state.observations.tenures.get(path)?;
-            let is_stuck = state.seconds_since(tenure.since) >= state.thresholds.waiting.warn;
-            release(revision, path, &holder.path).filter(|_| is_stuck)
-        }
-        _ => None,
+    if finding.profile().cure != Some(CureKind::Release) {
+        return None;
     }
+    if finding.code() != FindingCode::WaitingLong {
+        return release(revision, path, finding.members.first()?);
+    }
+
+    let holders = state.lock(path)?.rule.holders(&state.directory(path)?, 1);
+    let holder = holders.first()?;
+
+    // A lock that changes hands is only busy: the next holder would keep it just as long.
+    let tenure = state.observations.tenures.get(path)?;
+    let is_stuck = state.seconds_since(tenure.since) >= state.thresholds.waiting.warn;
+    release(revision, path, &holder.path).filter(|_| is_stuck)
 }
 
 fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Cure> {
@@ -283,21 +282,18 @@ fn queue_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Optio
         return None;
     }
 
-    let (kind, action) = match finding.code() {
-        FindingCode::PoisonLoop => {
-            let target = returning_target(state, path, item)?;
-            let action = DeadLetter { target, to: None };
-            (CureKind::DeadLetter, Action::DeadLetter(action))
-        }
-        FindingCode::TakenLong | FindingCode::TakenIdle => {
-            let action = GiveBack {
-                target: target(item.clone(), state.tree.get(item)?),
-                to: ReturnPosition::Same,
-                force: true,
-            };
-            (CureKind::GiveBack, Action::GiveBack(action))
-        }
-        _ => return None,
+    let kind = finding.profile().cure?;
+    let action = match kind {
+        CureKind::DeadLetter => Action::DeadLetter(DeadLetter {
+            target: returning_target(state, path, item)?,
+            to: None,
+        }),
+        CureKind::GiveBack => Action::GiveBack(GiveBack {
+            target: target(item.clone(), state.tree.get(item)?),
+            to: ReturnPosition::Same,
+            force: true,
+        }),
+        CureKind::Release | CureKind::Cure | CureKind::MarkElection => return None,
     };
 
     let is_possible = is_item_away(state, &action) || plan_following(state, "", &action).is_ok();

@@ -1,0 +1,119 @@
+//! One table that says how each finding is ranked, when it can appear, and what ends it.
+
+use super::FindingCode;
+use crate::problem::CureKind;
+
+/// The row of a finding in [`FindingCode::profile`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Profile {
+    pub role: FindingRole,
+    pub evidence: Evidence,
+    /// The action on the first znode of its evidence that ends it. A lock's known blockage is cured first, whatever this says.
+    pub cure: Option<CureKind>,
+    /// The figure on a page that takes its colour.
+    pub figure: Option<Figure>,
+}
+
+/// The part that a finding plays when findings are grouped and ranked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FindingRole {
+    /// ZooKeeper serves no client. It outranks everything.
+    Outage,
+    /// It explains the waits at all its locks, and outranks every other fault of a lock or queue.
+    Deadlock,
+    /// It says why a lock or queue does not move, so it leads the findings there.
+    ExplainsStall,
+    /// A holder keeps its lock. It leads the waits at that lock.
+    Hold,
+    /// A lock does not move, for an unknown reason.
+    Wait,
+    /// Every busy lock has it now and then. As an info it is no problem.
+    Routine,
+    /// The clients that seem to hold the lock may not be its holders.
+    DoubtsHolders,
+    /// A server is out. It leads the findings of that server.
+    LostServer,
+    /// It belongs to a lost server, if there is one.
+    FollowsLostServer,
+    /// It is ranked by its severity alone.
+    Fault,
+}
+
+/// The source of a finding. It decides how long the finding needs to appear again after an interruption.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// The znodes, and how they have changed.
+    Tree,
+    /// The servers' reports about sessions and watches.
+    Reports,
+    /// The samples of the ensemble, which continue while the mirror is not live.
+    Ensemble,
+}
+
+/// A duration that lists show for each lock or queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Figure {
+    TimeHeld,
+    LongestWait,
+    OldestItem,
+}
+
+impl FindingCode {
+    /// There is no default: a new finding compiles only when it has its row.
+    #[rustfmt::skip]
+    pub const fn profile(self) -> Profile {
+        use CureKind::{DeadLetter, GiveBack, Release};
+        use Evidence::{Ensemble, Reports, Tree};
+        use Figure::{LongestWait, OldestItem, TimeHeld};
+        use FindingRole::{Deadlock, DoubtsHolders, ExplainsStall, Fault, FollowsLostServer, Hold, LostServer, Outage, Routine, Wait};
+
+        let (role, evidence, cure, figure) = match self {
+            Self::BlockedQueue =>           (ExplainsStall,     Tree,     None,             Some(OldestItem)),
+            Self::BlockedSemaphore =>       (ExplainsStall,     Tree,     None,             None),
+            Self::Deadlock =>               (Deadlock,          Tree,     Some(Release),    None),
+            Self::EnsembleDown =>           (Outage,            Ensemble, None,             None),
+            Self::FollowerLags =>           (Fault,             Ensemble, None,             None),
+            Self::ForeignChild =>           (DoubtsHolders,     Tree,     None,             None),
+            Self::GrowingName =>            (Fault,             Tree,     None,             None),
+            Self::HeldLong =>               (Hold,              Tree,     Some(Release),    Some(TimeHeld)),
+            Self::Herd =>                   (Fault,             Reports,  None,             None),
+            Self::HolderDisconnected =>     (Fault,             Reports,  None,             None),
+            Self::HolderWaits =>            (DoubtsHolders,     Reports,  None,             None),
+            Self::HolderWithoutSession =>   (ExplainsStall,     Reports,  None,             None),
+            Self::InactiveMember =>         (Fault,             Tree,     None,             None),
+            Self::LeakedContender =>        (ExplainsStall,     Tree,     None,             None),
+            Self::LeaseEnded =>             (Fault,             Tree,     None,             None),
+            Self::LeaseRuns =>              (Fault,             Tree,     None,             None),
+            Self::LeftOverDirectories =>    (Fault,             Tree,     None,             None),
+            Self::ListSize =>               (Fault,             Tree,     None,             None),
+            Self::MixedVersions =>          (Fault,             Ensemble, None,             None),
+            Self::NeverWakes =>             (ExplainsStall,     Reports,  None,             None),
+            Self::NoConsumer =>             (Fault,             Tree,     None,             Some(OldestItem)),
+            Self::NoLeader =>               (Fault,             Tree,     None,             None),
+            Self::PersistentContender =>    (Fault,             Tree,     None,             None),
+            Self::PersistentRegistration => (Fault,             Tree,     None,             None),
+            Self::PhantomWaiter =>          (Routine,           Reports,  None,             None),
+            Self::PoisonLoop =>             (ExplainsStall,     Tree,     Some(DeadLetter), None),
+            Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,     Some(Release),    None),
+            Self::PredecessorGone =>        (ExplainsStall,     Reports,  None,             None),
+            Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble, None,             None),
+            Self::QuotaNearlyFull =>        (Fault,             Ensemble, None,             None),
+            Self::RequestsPileUp =>         (Fault,             Ensemble, None,             None),
+            Self::SelfWait =>               (ExplainsStall,     Tree,     None,             None),
+            Self::SequenceEnd =>            (Fault,             Tree,     None,             None),
+            Self::ServerUnavailable =>      (LostServer,        Ensemble, None,             None),
+            Self::StuckHead =>              (Fault,             Tree,     None,             Some(OldestItem)),
+            Self::TakenIdle =>              (Fault,             Reports,  Some(GiveBack),   None),
+            Self::TakenLong =>              (ExplainsStall,     Tree,     Some(GiveBack),   None),
+            Self::TakenOrphan =>            (Fault,             Tree,     None,             None),
+            Self::TurnedAway =>             (Wait,              Tree,     Some(Release),    None),
+            Self::TwoLibraries =>           (DoubtsHolders,     Tree,     None,             None),
+            Self::WaitingLong =>            (Wait,              Tree,     Some(Release),    Some(LongestWait)),
+            Self::WatchesLater =>           (ExplainsStall,     Reports,  None,             None),
+            Self::WedgedSemaphore =>        (ExplainsStall,     Tree,     None,             None),
+            Self::ZxidWentBack =>           (Fault,             Tree,     None,             None),
+        };
+
+        Profile { role, evidence, cure, figure }
+    }
+}
