@@ -348,7 +348,6 @@ mod tests {
         let fact = FindingFact::WaitingLong {
             waiter: Client::new(&lock.child("a").unwrap(), Some("<!channel>"), None),
             since: Timestamp(0),
-            may_be_election: false,
         };
         Finding::new(fact, severity, FindingScope::Lock(lock), Vec::new())
     }

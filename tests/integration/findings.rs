@@ -47,7 +47,7 @@ async fn lock_finding_follows_configured_threshold() {
     eventually("both findings exist", TIMEOUT, async || {
         let findings = findings(&fixture.console).await;
         let expected = [
-            (FindingCode::HeldLong, Severity::Warn),
+            (FindingCode::HeldLongOrElection, Severity::Warn),
             (FindingCode::WaitingLong, Severity::Info),
         ];
         let all = expected.iter().all(|finding| findings.contains(finding));

@@ -60,7 +60,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
 
     assert_eq!(
         (incident.finding.code(), incident.finding.severity),
-        (FindingCode::WaitingLong, Severity::Warn)
+        (FindingCode::HeldLongOrElection, Severity::Warn)
     );
     assert!(
         incident
@@ -169,7 +169,7 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
         assert_eq!(report.media_type, "text/markdown");
 
         for part in [
-            "# Probable election: /locks/pay",
+            "# Stuck lock or election: /locks/pay",
             "- Blocked time: ",
             "/c/test/problem?key=lock%3A%2Flocks%2Fpay>",
             r"/locks/pay\#holder on ",

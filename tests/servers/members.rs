@@ -115,7 +115,7 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
             findings.retain(|finding| {
                 !matches!(
                     finding.code(),
-                    FindingCode::WaitingLong | FindingCode::HeldLong
+                    FindingCode::WaitingLong | FindingCode::HeldLongOrElection
                 )
             });
 

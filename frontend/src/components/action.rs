@@ -407,7 +407,6 @@ pub(crate) fn cure_button(
                 force: false,
             })
         }),
-        CureKind::MarkElection => return None,
     };
 
     let target = move || problem.read().as_ref()?.cure.as_ref()?.target.clone();

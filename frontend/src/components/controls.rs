@@ -132,12 +132,12 @@ pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> An
 /// A button whose tooltip says why it is disabled.
 pub(crate) fn guarded_button(
     testid: &'static str,
-    label: &'static str,
+    label: impl Into<String>,
     disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
     press: impl Fn() + 'static,
 ) -> AnyView {
     let reason = Memo::new(move |_| disabled_reason());
-    let button = disableable_button("button small", testid, label, reason, press);
+    let button = disableable_button("button small", testid, label.into(), reason, press);
     view! { <span class="action" title=move || reason.get()>{button}</span> }.into_any()
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn menu_choice(
 fn disableable_button(
     class: &'static str,
     testid: &'static str,
-    label: &'static str,
+    label: impl IntoView + 'static,
     disabled_reason: Memo<Option<String>>,
     press: impl Fn() + 'static,
 ) -> AnyView {

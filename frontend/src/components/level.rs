@@ -33,7 +33,7 @@ pub(crate) fn problem_level(problem: &ProblemRow) -> Level {
 pub(crate) fn lock_level(lock: &Lock) -> Level {
     match lock.harm_level {
         HarmLevel::None => worst_level(&lock.findings),
-        HarmLevel::ProbableElection | HarmLevel::Info => Level::Info,
+        HarmLevel::Info => Level::Info,
         HarmLevel::Warn => Level::Warn,
         HarmLevel::Critical | HarmLevel::Deadlock | HarmLevel::EnsembleDown => Level::Critical,
     }

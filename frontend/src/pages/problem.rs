@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
-    CureKind, ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
+    CureKind, HarmLevel, ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
 };
 use zooscope_protocol::{FindingScope, Permission, Timestamp, View, ZnodePath};
 
@@ -16,7 +16,7 @@ use crate::format::{Level, format_duration};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::pages::list::detail_head;
-use crate::pages::lock::mark::election_button;
+use crate::pages::lock::mark::election_buttons;
 use crate::router::{MOMENT, Page, Router};
 use crate::state::{Fetch, OpenProblems, Permissions, Stream, Toasts, use_fetch, use_view};
 use crate::{api, text};
@@ -306,7 +306,7 @@ fn occurrence(incident: &Incident) -> AnyView {
     .into_any()
 }
 
-/// The button of the action that ends the problem, if there is one.
+/// The buttons that end the problem: its action, and a mark for each lock that may be an election.
 pub(super) fn cure(problem: ProblemMemo) -> AnyView {
     // The target is left out: a poison item has a new znode after each retry, and the button must keep its focus.
     let cure: Memo<Option<(CureKind, ZnodePath)>> = Memo::new(move |_| {
@@ -315,14 +315,22 @@ pub(super) fn cure(problem: ProblemMemo) -> AnyView {
         Some((cure.kind, cure.path.clone()))
     });
 
-    dynamic(move || {
+    let marks = Memo::new(move |_| {
+        let problem = problem.read();
+        let problem = problem.as_ref()?;
+        let is_deadlock = problem.harm.level == HarmLevel::Deadlock;
+        Some((problem.possible_elections.clone(), is_deadlock))
+    });
+
+    let action = dynamic(move || {
         let (kind, path) = cure.get()?;
-        untrack(|| match kind {
-            CureKind::MarkElection => election_button(&path),
-            _ => cure_button(kind, path, problem),
-        })
-    })
-    .into_any()
+        untrack(|| cure_button(kind, path, problem))
+    });
+    let marks = dynamic(move || {
+        let (locks, is_deadlock) = marks.get()?;
+        Some(untrack(|| election_buttons(&locks, is_deadlock)))
+    });
+    (action, marks).into_any()
 }
 
 /// The cure for the problem of a queue, for the page of that queue.

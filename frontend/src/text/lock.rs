@@ -1,9 +1,10 @@
 //! The sentence at the top of a lock's page.
 
 use zooscope_protocol::duration::format_upper_bound;
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
 
-use crate::format::{format_duration_seconds, identity_name, member_name};
+use crate::format::{format_duration, format_duration_seconds, identity_name, member_name};
 use crate::text::{clients_wait, holders, many};
 
 /// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
@@ -12,7 +13,9 @@ pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> St
         (LockKind::Group, _) => return format!("{}.", holders(lock.kind, lock.held_by, None)),
         (LockKind::Barrier, _) => holders(lock.kind, lock.held_by, lock.capacity),
         (LockKind::Election, None) => "This election has no leader".to_owned(),
-        (_, None) => "This lock has no holder".to_owned(),
+        (_, None) => {
+            "This lock has no holder".to_owned() + &usual_hold(lock, ". A hold usually takes ")
+        }
         (_, Some(holder)) => tenure(lock, holder, now),
     };
 
@@ -51,7 +54,39 @@ fn tenure(lock: &Lock, holder: &Member, now: Timestamp) -> String {
         true => format_duration_seconds(millis),
         false => format!("up to {}", format_upper_bound(millis)),
     };
-    format!("{client} {perfect} for {duration}{others}")
+    let usual = usual_hold(lock, ", usually ");
+    format!("{client} {perfect} for {duration}{usual}{others}")
+}
+
+/// Empty if it is unknown.
+fn usual_hold(lock: &Lock, prefix: &str) -> String {
+    let usual = lock
+        .usual_hold_ms
+        .map(|millis| format_duration(millis.into()));
+    usual.map_or_else(String::new, |usual| format!("{prefix}{usual}"))
+}
+
+/// Why it is taken for a lock or an election. `None` if an operator cannot know better.
+pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
+    Some(match (lock.kind, lock.kind_evidence) {
+        (LockKind::Mutex, KindEvidence::Layout) => "Taken for a lock, because of its znodes.",
+        (LockKind::Election, KindEvidence::Layout) => {
+            "Taken for an election, because of its znodes."
+        }
+        (_, KindEvidence::Declaration | KindEvidence::System | KindEvidence::Layout) => {
+            return None;
+        }
+        (_, KindEvidence::Name) => "Taken for an election, because of its path.",
+        (_, KindEvidence::ShortHolds) => {
+            "Taken for a lock, because most of its last holds were short."
+        }
+        (_, KindEvidence::HolderWrites) => {
+            "Taken for an election, because its holder has written to the directory."
+        }
+        (_, KindEvidence::Missing) => {
+            "Locks and elections create the same znodes, and nothing shows which this is."
+        }
+    })
 }
 
 fn client_and_host(member: &Member) -> String {

@@ -38,8 +38,6 @@ pub const PROBLEM_TOO_NEW: &str = "This problem is too new to cause alerts.";
 
 // Recipes.
 pub const DECLARE_THIS_HINT: &str = "The recipe is uncertain, so actions are disabled. Check the completed form and save it to enable them.";
-pub const KIND_AMBIGUOUS: &str =
-    "Mutexes and elections create the same znodes. In an election, long waits are normal.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";
 pub const NOTE_HELP: &str = "Shown in plans, findings and alerts.";
 pub const DECLARE_BODY: &str = "For recipes that are not listed below. Matches are shown while you type. Nothing changes until you save.";
@@ -133,6 +131,7 @@ pub fn short_finding(code: FindingCode) -> &'static str {
     match code {
         FindingCode::Deadlock => "in a deadlock",
         FindingCode::HeldLong => "held too long",
+        FindingCode::HeldLongOrElection => "stuck, or the leader",
         FindingCode::Herd => "thundering herd",
         FindingCode::HolderDisconnected => "client disconnected",
         FindingCode::HolderWaits => "waits for another client",

@@ -77,13 +77,6 @@ impl Cluster {
             &services.session_queries,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
-        tasks.spawn(mirror::follow(
-            options.clone(),
-            writer,
-            session_info.clone(),
-            session_reports,
-            stop.clone(),
-        ));
 
         let ensemble = EnsembleWatcher::default();
         let watching = ensemble.clone().run(options.clone(), mirror.clone());
@@ -98,6 +91,15 @@ impl Cluster {
             ensemble.clone(),
         )?);
         tasks.spawn(monitor.clone().run(stop.clone()));
+
+        // The monitor has restored what earlier runs have learned, so the first tree is judged with it.
+        tasks.spawn(mirror::follow(
+            options.clone(),
+            writer,
+            session_info.clone(),
+            session_reports,
+            stop.clone(),
+        ));
 
         Ok(Self {
             mirror,

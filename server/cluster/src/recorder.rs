@@ -15,6 +15,7 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 mod timeline;
+pub(crate) mod usual_holds;
 mod writer;
 
 use std::collections::{HashMap, VecDeque};
@@ -27,7 +28,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_model::Revision;
+use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::history::{ContenderEnd, Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
@@ -223,9 +224,14 @@ impl Recorder {
         };
 
         let thresholds = *newest.thresholds;
+        let usual_holds = newest.usual_holds().clone();
         let revision = self.read(move |periods| {
             let moment = unless_damaged(periods, &file, reader::read_moment(&file.path, at))?;
             Ok(moment.map(|moment| {
+                let moment = RecordedMoment {
+                    usual_holds,
+                    ..moment
+                };
                 Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))
             }))
         });

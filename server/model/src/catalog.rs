@@ -62,9 +62,10 @@ impl Catalog {
         let (mut catalog, _) = Self::indexed(tree, declarations);
         for (path, names, confidence) in locks {
             let directory = Directory::at(tree, &catalog.member_indexes, path);
-            let lock =
-                directory.and_then(|directory| lock_by_recipe(&directory, names, confidence));
-            let lock = lock.map(|lock| lock.marked(&catalog.declarations, path));
+            let lock = directory.and_then(|directory| {
+                let lock = lock_by_recipe(&directory, names, confidence)?;
+                Some(lock.judged(&catalog.declarations, &directory))
+            });
             store(&mut catalog.locks, path, lock);
         }
         catalog
@@ -312,13 +313,18 @@ impl Catalog {
     fn detect_at(&mut self, tree: &Tree, directories: &BTreeSet<ZnodePath>) {
         for path in directories {
             let directory = Directory::at(tree, &self.member_indexes, path);
-            let (lock, queue) =
-                match directory.and_then(|directory| detect(&directory, &self.systems)) {
-                    Some(Detection::Lock(lock)) => (Some(lock), None),
-                    Some(Detection::Queue(queue)) => (None, Some(queue)),
-                    None => (None, None),
-                };
-            let lock = lock.map(|lock| lock.marked(&self.declarations, path));
+            let detected = directory.and_then(|directory| {
+                let detection = detect(&directory, &self.systems)?;
+                Some((detection, directory))
+            });
+
+            let (lock, queue) = match detected {
+                Some((Detection::Lock(lock), directory)) => {
+                    (Some(lock.judged(&self.declarations, &directory)), None)
+                }
+                Some((Detection::Queue(queue), _)) => (None, Some(queue)),
+                None => (None, None),
+            };
             store(&mut self.locks, path, lock);
             store(&mut self.queues, path, queue);
         }

@@ -53,7 +53,7 @@ impl Causes {
             let first = &findings[indexes[0]];
             match subjects.root_of(first) {
                 Some(root) => absorbed.entry(root).or_default().extend(indexes),
-                None if indexes.iter().all(|index| is_routine(&findings[*index])) => {}
+                None if indexes.iter().all(|index| subjects.is_harmless(*index)) => {}
                 None => roots.push((key, indexes)),
             }
         }
@@ -158,6 +158,18 @@ impl<'a> Subjects<'a> {
         }
     }
 
+    /// Whether a finding is no problem by itself. An info at an election is none, because its leader is at work.
+    fn is_harmless(&self, index: usize) -> bool {
+        let finding = &self.findings[index];
+        let is_election = |path: &ZnodePath| {
+            let lock = self.revision.lock(path);
+            lock.is_some_and(|lock| self.revision.is_election(path, lock))
+        };
+
+        is_routine(finding)
+            || finding.severity == Severity::Info && finding.about.path().is_some_and(is_election)
+    }
+
     /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
         /// A longer chain may be a cycle that is no deadlock, or not yet.
@@ -170,6 +182,7 @@ impl<'a> Subjects<'a> {
             return self.deadlocks.get(start).cloned();
         }
 
+        let is_unsure = |lock: &ZnodePath| self.revision.may_be_election(lock);
         let mut lock = start;
         let mut root = None;
         for _ in 0..MAX_CHAIN {
@@ -191,6 +204,8 @@ impl<'a> Subjects<'a> {
             match main {
                 _ if self.deadlocks.contains_key(lock) => {}
                 Some(main) if HarmLevel::at_severity(main, severity) < HarmLevel::Warn => {}
+                // A standby there may hold a lock here and hang by itself.
+                Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
                 Some(_) => return Some(key),
                 None => {}
@@ -203,7 +218,10 @@ impl<'a> Subjects<'a> {
     /// A lock for which the holders of a lock wait. A candidate in an election is not blocked.
     fn awaited_lock(&self, lock: &ZnodePath) -> Option<&'a ZnodePath> {
         let revision = self.revision;
-        let blocks = |other: &ZnodePath| revision.lock(other).is_some_and(changes_hands);
+        let blocks = |other: &ZnodePath| {
+            let lock = revision.lock(other);
+            lock.is_some_and(|lock| changes_hands(revision, other, lock))
+        };
         revision.waits().awaited_by_holders(lock, blocks)
     }
 }
@@ -249,7 +267,7 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
 
     // The holder explains the wait, although a wait becomes critical sooner.
     let is_hold = role == FindingRole::Hold;
-    let severity = if is_hold && is_serious && !finding.may_be_election() {
+    let severity = if is_hold && is_serious {
         Severity::Critical
     } else {
         finding.severity

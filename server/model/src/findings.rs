@@ -5,7 +5,7 @@
 //! do not change every second.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 
@@ -77,7 +77,6 @@ impl Findings {
             check(state, &mut all);
         }
 
-        rule_out_elections(&mut all);
         for finding in &mut all {
             let notes = state.declarations().notes(finding.paths());
             finding.note = notes.into_iter().next().map(Box::new);
@@ -102,32 +101,6 @@ impl Findings {
     pub(crate) fn at(&self, path: &ZnodePath) -> Vec<Finding> {
         let indexes = self.by_path.get(path).into_iter().flatten();
         indexes.map(|index| self.all[*index].clone()).collect()
-    }
-}
-
-/// The waiters of a deadlocked lock are blocked, whatever the lock is used for.
-fn rule_out_elections(findings: &mut [Finding]) {
-    let locks = findings.iter().flat_map(Finding::deadlocked_locks);
-    let deadlocked: BTreeSet<ZnodePath> = locks.cloned().collect();
-
-    for finding in findings {
-        let lock = finding.about.path();
-        let is_deadlocked = lock.is_some_and(|lock| deadlocked.contains(lock));
-        let fact = finding.statement.fact().filter(|_| is_deadlocked);
-        let Some(mut fact) = fact.cloned() else {
-            continue;
-        };
-
-        if let FindingFact::HeldLong {
-            may_be_election, ..
-        }
-        | FindingFact::WaitingLong {
-            may_be_election, ..
-        } = &mut fact
-        {
-            *may_be_election = false;
-            finding.statement = fact.into();
-        }
     }
 }
 

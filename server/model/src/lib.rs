@@ -17,6 +17,7 @@ mod search;
 mod session_report;
 mod state;
 mod tree;
+mod usual_holds;
 pub mod views;
 mod wait_graph;
 mod watch_analysis;
@@ -42,6 +43,7 @@ pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,
     TreeSlot, Znode, diff, has_unique_name,
 };
+pub use usual_holds::{RecentHolds, UsualHolds};
 
 fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)

@@ -11,14 +11,18 @@ use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom};
+use crate::state::Thresholds;
 use crate::tree::{Difference, Tree, names_by_parent};
+use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
 
 mod failed_attempts;
+mod holds;
 mod missing_sessions;
 mod returning_items;
 
 pub(crate) use failed_attempts::FailedAttempts;
+pub(crate) use holds::Tenure;
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
@@ -26,6 +30,7 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
+    pub(crate) usual_holds: UsualHolds,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
     /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
     pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
@@ -51,16 +56,6 @@ pub(crate) struct StalledWaiter {
     pub(crate) czxid: Zxid,
     /// When this was first seen.
     pub(crate) since: Timestamp,
-}
-
-/// The tenure of the first holder of a lock.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Tenure {
-    pub(crate) holder: ZnodePath,
-    pub(crate) czxid: Zxid,
-    /// When it acquired the lock, or when it queued if `seen` is false.
-    pub(crate) since: Timestamp,
-    pub(crate) seen: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -105,6 +100,7 @@ pub(crate) struct Change<'a> {
     /// The directories that the catalogue examined again.
     pub(crate) changed: &'a BTreeSet<ZnodePath>,
     pub(crate) differences: &'a [Difference],
+    pub(crate) thresholds: &'a Thresholds,
     pub(crate) at: Timestamp,
     /// Whether the console saw every change in between.
     pub(crate) is_complete: bool,
@@ -120,7 +116,8 @@ impl Observations {
                 change.old_catalog.locks.contains_key(path) || self.idle_locks.contains_key(path);
             self.observe_idle(path, change);
             let old_holder = self.tenures.get(path).map(|tenure| tenure.czxid);
-            self.observe_lock(path, change, was_followed);
+            self.observe_stall(path, change);
+            self.observe_holder(path, change, was_followed);
             self.observe_attempts(path, change, old_holder);
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
 
@@ -256,7 +253,7 @@ impl Observations {
         }
     }
 
-    fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>, was_followed: bool) {
+    fn observe_stall(&mut self, path: &ZnodePath, change: &Change<'_>) {
         let lock = change.catalog.locks.get(path);
         let lock = lock.and_then(|lock| Some((lock, change.catalog.directory(change.tree, path)?)));
         let stalled =
@@ -266,35 +263,6 @@ impl Observations {
         {
             set_entry(&mut self.stalled_waiters, path, stalled);
         }
-
-        let Some(holder) =
-            lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop())
-        else {
-            self.tenures.remove(path);
-            return;
-        };
-
-        // Znodes without a czxid differ in the time at which the console first saw them.
-        let known = self.tenures.get(path).filter(|tenure| {
-            holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created
-        });
-        if known.is_some_and(|tenure| tenure.holder == holder.path && tenure.czxid == holder.czxid)
-        {
-            return;
-        }
-
-        // No event reports a private holder, so a new lock may have been held for a while.
-        let seen = change.is_complete && (holder.has_stat() || was_followed);
-        let since = if seen { change.at } else { holder.created };
-        self.tenures.insert(
-            path.clone(),
-            Tenure {
-                holder: holder.path,
-                czxid: holder.czxid,
-                since,
-                seen,
-            },
-        );
     }
 
     pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, at: Timestamp) {

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
 
@@ -21,6 +22,7 @@ mod curator;
 mod declared;
 mod detected;
 mod kazoo;
+mod lock_or_election;
 mod release;
 mod shapes;
 mod software;
@@ -131,6 +133,8 @@ struct Recipe {
     matches: fn(&Directory<'_>) -> bool,
     /// Lowers the confidence to `Likely` if it returns false.
     is_certain: fn(&Directory<'_>) -> bool,
+    /// Whether locks and elections both create these znodes. A mutex that is only likely always counts as such.
+    is_shared: fn(&Directory<'_>) -> bool,
 }
 
 #[derive(Clone, Copy)]
@@ -208,6 +212,7 @@ impl Recipe {
         siblings: &[],
         matches: |_| true,
         is_certain: |_| true,
+        is_shared: |_| false,
     };
 
     fn kind(&self) -> RecipeKind {
@@ -336,12 +341,19 @@ pub(crate) fn lock_by_recipe(
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
     lock.recipe.confidence = confidence;
     lock.recipe.assign_to(system);
+    if system.is_some() {
+        lock.kind_evidence = KindEvidence::System;
+    }
     Some(lock)
 }
 
 pub(crate) fn detect(directory: &Directory<'_>, systems: &SystemRoots) -> Option<Detection> {
     let declared = declared::detect(directory).map(|detected| (None, detected));
     let (system, mut detected) = declared.or_else(|| detect_built_in(directory, systems))?;
+
+    if let (Some(_), Detection::Lock(lock)) = (system, &mut detected) {
+        lock.kind_evidence = KindEvidence::System;
+    }
 
     let recipe = match &mut detected {
         Detection::Lock(lock) => &mut lock.recipe,

@@ -23,6 +23,7 @@ use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
 use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
+use crate::usual_holds::UsualHolds;
 use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 
 mod lock_notes;
@@ -176,6 +177,14 @@ impl Revision {
         next
     }
 
+    /// The next revision, with the holds that an earlier run has learned in place of its own.
+    pub fn with_usual_holds(&self, holds: UsualHolds, at: Timestamp) -> Self {
+        let mut next = self.successor(at);
+        next.state.observations.usual_holds = holds;
+        next.wait_analysis.take();
+        next
+    }
+
     /// A copy with the next id. It shares the wait analysis, which the caller must discard if it is outdated.
     fn successor(&self, at: Timestamp) -> Self {
         let mut state = ClusterState {
@@ -210,6 +219,7 @@ impl Revision {
             tree,
             catalog,
             observations,
+            thresholds,
             at,
             ..
         } = &mut self.state;
@@ -224,6 +234,7 @@ impl Revision {
             catalog,
             changed,
             differences,
+            thresholds,
             at,
             is_complete,
         });

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, Member, MemberState, Queue, RevisionId, SessionId, Severity,
+    ClientInfo, ClusterInfo, LockKind, Member, MemberState, Queue, RevisionId, SessionId, Severity,
     Timestamp, ZnodePath, Zxid,
 };
 
@@ -18,6 +19,7 @@ use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::session_report::SessionReport;
 use crate::tree::Tree;
+use crate::usual_holds::UsualHolds;
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
 /// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
@@ -89,6 +91,13 @@ impl Default for Thresholds {
     }
 }
 
+impl Thresholds {
+    /// A hold is short if it ends before it is worth an info.
+    pub(crate) fn short_hold_ms(&self) -> u64 {
+        self.held.info.saturating_mul(1_000)
+    }
+}
+
 impl SeverityLevels {
     pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
         let levels = [
@@ -107,6 +116,43 @@ impl SeverityLevels {
 impl ClusterState {
     pub fn declarations(&self) -> &Arc<Declarations> {
         &self.catalog.declarations
+    }
+
+    pub fn usual_holds(&self) -> &UsualHolds {
+        &self.observations.usual_holds
+    }
+
+    /// The kind of a lock by all the evidence, including its recent holds.
+    pub(crate) fn kind_of(
+        &self,
+        path: &ZnodePath,
+        lock: &DetectedLock,
+    ) -> (LockKind, KindEvidence) {
+        let is_weak = matches!(
+            lock.kind_evidence,
+            KindEvidence::HolderWrites | KindEvidence::Missing
+        );
+
+        if is_weak
+            && self
+                .usual_holds()
+                .are_short(path, self.thresholds.short_hold_ms())
+        {
+            (LockKind::Mutex, KindEvidence::ShortHolds)
+        } else {
+            (lock.kind, lock.kind_evidence)
+        }
+    }
+
+    /// Whether there is a lock at a path, and nothing tells it from an election.
+    pub(crate) fn may_be_election(&self, path: &ZnodePath) -> bool {
+        let evidence = self.lock(path).map(|lock| self.kind_of(path, lock).1);
+        evidence == Some(KindEvidence::Missing)
+    }
+
+    /// Whether the waiters of a lock are standbys, which are not blocked.
+    pub(crate) fn is_election(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
+        lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election
     }
 
     /// The directories and single znodes that may be locks of an unknown program. The servers' watches show whether they are.

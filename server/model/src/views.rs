@@ -134,7 +134,8 @@ pub fn blocked_waiters(revision: &Revision) -> impl Iterator<Item = (&ZnodePath,
 pub fn blocked_waiter(revision: &Revision, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
     let (lock_path, lock, member) = revision.contender(path)?;
     let waits = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-    (waits && crate::findings::changes_hands(lock)).then_some((lock_path, member))
+    (waits && crate::findings::changes_hands(revision, &lock_path, lock))
+        .then_some((lock_path, member))
 }
 
 /// All findings, the worst first.

@@ -13,8 +13,8 @@ mod profile;
 
 pub use facts::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockAdviceCode, DeadlockWait, Exclusion,
-    FindingCode, FindingFact, ForeignChildEffect, ItemClaim, OwnedZnode, Period, QuotaUnit,
-    RetryEvidence,
+    FindingCode, FindingFact, ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period,
+    QuotaUnit, RetryEvidence,
 };
 pub use profile::{Evidence, Figure, FindingRole, Profile};
 

@@ -19,9 +19,8 @@ pub struct Lock {
     /// The directory by which clients know the lock.
     pub path: ZnodePath,
     pub kind: LockKind,
-    /// Whether mutexes and elections both have its layout, and no declaration says which it is.
-    #[serde(default)]
-    pub kind_ambiguous: bool,
+    /// Why it is taken for this kind.
+    pub kind_evidence: KindEvidence,
     /// The libraries that create such locks.
     pub recipe: RecipeNames,
     /// The system that owns it, such as `Kafka`.
@@ -50,6 +49,9 @@ pub struct Lock {
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
+    /// The median of its last holds, in milliseconds. Siblings whose names differ only in a number or id share it. `None` before
+    /// five holds were recorded, and in an election.
+    pub usual_hold_ms: Option<u32>,
     /// When the first waiter queued.
     pub waiting_since: Option<Timestamp>,
     /// Why actions on it are disabled, as a sentence. For example, it belongs to a system that a release would harm.
@@ -80,6 +82,28 @@ pub enum LockKind {
     Barrier,
     /// Group membership, without holders.
     Group,
+}
+
+/// The evidence that tells a lock from an election, the strongest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum KindEvidence {
+    /// The configuration or an operator has declared it.
+    Declaration,
+    /// The description of its system.
+    System,
+    /// The names of its znodes.
+    #[default]
+    Layout,
+    /// The whole name of its directory or of the parent says election.
+    Name,
+    /// Most of its last holds were short, so it is a lock.
+    ShortHolds,
+    /// It has go-zookeeper's layout, and its holder has written to the directory, as Vault's leader does.
+    HolderWrites,
+    /// Locks and elections both create these znodes. It is shown as a mutex, and a long hold is never more than a warning.
+    Missing,
 }
 
 /// The confidence that a directory belongs to a recipe.

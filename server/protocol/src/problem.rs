@@ -9,8 +9,7 @@ use crate::finding::{Evidence, FindingRole};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
 use crate::{
-    Bytes, Finding, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp, ZnodePath,
-    Zxid,
+    Bytes, Finding, FindingScope, SessionId, Severity, Target, Timestamp, ZnodePath, Zxid,
 };
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
@@ -34,8 +33,6 @@ pub struct Harm {
 pub enum HarmLevel {
     #[default]
     None,
-    /// Long waits that are normal if the lock elects a leader.
-    ProbableElection,
     Info,
     Warn,
     Critical,
@@ -59,6 +56,8 @@ pub struct Cause {
     /// Those that cause it first, at most [`Cause::MAX_CLIENTS`].
     pub clients: Vec<ProblemClient>,
     pub cure: Option<Cure>,
+    /// Its locks that may be elections. Marking one as an election ends the problem.
+    pub possible_elections: Vec<ZnodePath>,
     /// The holders that keep its waiters blocked, one for each lock.
     pub culprits: Vec<Culprit>,
     /// Its poison item.
@@ -147,11 +146,11 @@ pub struct Cure {
     pub kind: CureKind,
     /// The lock or queue.
     pub path: ZnodePath,
-    /// The holder, the blocking znode or the item. `None` for `mark_election`.
+    /// The holder, the blocking znode or the item.
     pub target: Option<Target>,
 }
 
-/// The `type` of an action, or `mark_election`: declare the lock as an election.
+/// The `type` of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -160,7 +159,6 @@ pub enum CureKind {
     Cure,
     DeadLetter,
     GiveBack,
-    MarkElection,
 }
 
 /// Whether a problem exists at the moment.
@@ -200,6 +198,8 @@ pub struct ProblemRow {
     pub item: Option<ProblemItem>,
     /// `None` unless it is open.
     pub cure: Option<Cure>,
+    /// Its locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless it is open.
+    pub possible_elections: Vec<ZnodePath>,
     /// How often it has occurred, including now.
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
@@ -292,7 +292,6 @@ impl HarmLevel {
         match (finding.profile().role, severity) {
             (FindingRole::Outage, _) => Self::EnsembleDown,
             (FindingRole::Deadlock, _) => Self::Deadlock,
-            _ if finding.may_be_election() => Self::ProbableElection,
             (_, Severity::Critical) => Self::Critical,
             (_, Severity::Warn) => Self::Warn,
             (_, Severity::Info) => Self::Info,
@@ -304,22 +303,6 @@ impl Finding {
     /// Whether it comes from asking the servers, and not from the znodes in the mirror.
     pub fn is_about_ensemble(&self) -> bool {
         self.profile().evidence == Evidence::Ensemble
-    }
-
-    /// Whether it is a long hold or wait that is normal if the lock elects a leader. False if the fact is unknown.
-    pub fn may_be_election(&self) -> bool {
-        matches!(
-            self.statement.fact(),
-            Some(
-                FindingFact::HeldLong {
-                    may_be_election: true,
-                    ..
-                } | FindingFact::WaitingLong {
-                    may_be_election: true,
-                    ..
-                }
-            )
-        )
     }
 
     /// The locks in the cycle of a deadlock, sorted. Empty for other findings.
@@ -367,6 +350,7 @@ impl Cause {
             cure: None,
             culprits: Vec::new(),
             item: None,
+            possible_elections: Vec::new(),
         }
     }
 

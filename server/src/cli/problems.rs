@@ -1,7 +1,7 @@
 //! The output and the exit code of `problems`.
 
-use zooscope_protocol::Severity;
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
+use zooscope_protocol::{Severity, ZnodePath};
 
 use super::views::left_out;
 use super::{Failure, one_line};
@@ -73,6 +73,7 @@ fn describe_problem(problem: &ProblemRow) -> String {
         clients(problem, false),
         clients(problem, true),
         blocked(problem),
+        election_hint(problem),
         note.map(|note| format!("Note: {note}")),
     ];
 
@@ -87,6 +88,18 @@ fn describe_problem(problem: &ProblemRow) -> String {
 fn blocked(problem: &ProblemRow) -> Option<String> {
     let count = problem.harm.blocked;
     (problem.state == ProblemState::Open && count > 0).then(|| format!("Blocked clients: {count}"))
+}
+
+fn election_hint(problem: &ProblemRow) -> Option<String> {
+    let locks = problem.possible_elections.iter();
+    let locks: Vec<&str> = locks.map(ZnodePath::as_str).collect();
+
+    (!locks.is_empty()).then(|| {
+        format!(
+            "If {} elects a leader, mark it in the console, or with kind = \"election\" in a [[recipe]].",
+            locks.join(" or ")
+        )
+    })
 }
 
 fn clients(problem: &ProblemRow, is_waiter: bool) -> Option<String> {

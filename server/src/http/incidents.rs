@@ -337,7 +337,6 @@ mod tests {
         let fact = FindingFact::WaitingLong {
             waiter: Client::new(&lock, Some("<b>x</b>"), None),
             since: Timestamp(0),
-            may_be_election: false,
         };
         let finding = Finding::new(
             fact,

@@ -1,43 +1,61 @@
-//! Marks a lock as a mutex or an election, if both have its layout.
+//! Marks a lock as a mutex or an election, if the console has no evidence or the wrong one.
 
 use leptos::prelude::*;
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{Lock, Permission, ZnodePath};
+use zooscope_protocol::{Lock, LockKind, Permission, ZnodePath};
 
 use crate::components::{dynamic, guarded_button};
 use crate::router::kind_mark;
 use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
 
+/// The reason for the lock's kind, with a button for each kind that it may have instead.
 pub(super) fn mark_buttons(lock: Memo<Option<Lock>>) -> impl IntoView {
-    let path = Memo::new(move |_| {
+    let judgement = Memo::new(move |_| {
         let lock = lock.read();
-        let lock = lock.as_ref().filter(|lock| lock.kind_ambiguous)?;
-        Some(lock.path.to_string())
+        let lock = lock.as_ref()?;
+        let shown = Some(lock.kind).filter(|_| lock.kind_evidence != KindEvidence::Missing);
+        Some((lock.path.clone(), text::kind_reason(lock)?, shown))
     });
 
     dynamic(move || {
-        let path = ZnodePath::parse(&path.get()?).ok()?;
-        let election = election_button(&path)?;
-        let mutex = mark_button(&path, DeclaredKind::Mutex, "Mark as mutex", "mark-mutex");
-        Some(view! { <p class="footnote kind-mark">{text::KIND_AMBIGUOUS} {election} {mutex}</p> })
+        let (path, reason, shown) = judgement.get()?;
+        let election = (shown != Some(LockKind::Election))
+            .then(|| election_button(&path, "Mark as election".to_owned()));
+        let mutex = (shown != Some(LockKind::Mutex)).then(|| {
+            mark_button(
+                &path,
+                DeclaredKind::Mutex,
+                "Mark as mutex".to_owned(),
+                "mark-mutex",
+            )
+        });
+        Some(view! { <p class="footnote kind-mark">{reason} {election} {mutex}</p> })
     })
 }
 
-pub(crate) fn election_button(path: &ZnodePath) -> Option<AnyView> {
-    mark_button(
-        path,
-        DeclaredKind::Election,
-        "Mark as election",
-        "mark-election",
-    )
+/// One button for each lock of a problem that may be an election. In a deadlock each names its lock.
+pub(crate) fn election_buttons(locks: &[ZnodePath], is_deadlock: bool) -> Vec<AnyView> {
+    let button = |lock: &ZnodePath| {
+        let label = match is_deadlock {
+            true => format!("Mark {} as election", lock.name()),
+            false => "Mark as election".to_owned(),
+        };
+        election_button(lock, label)
+    };
+    locks.iter().filter_map(button).collect()
+}
+
+fn election_button(path: &ZnodePath, label: String) -> Option<AnyView> {
+    mark_button(path, DeclaredKind::Election, label, "mark-election")
 }
 
 /// `None` if the path has a `*`, which a declaration cannot escape.
 fn mark_button(
     path: &ZnodePath,
     kind: DeclaredKind,
-    label: &'static str,
+    label: String,
     testid: &'static str,
 ) -> Option<AnyView> {
     if path.as_str().contains('*') {

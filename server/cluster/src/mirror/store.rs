@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use zooscope_model::{Declarations, Record, Revision, SessionReport, Tree, Znode};
+use zooscope_model::{Declarations, Record, Revision, SessionReport, Tree, UsualHolds, Znode};
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
@@ -311,6 +311,14 @@ impl Mirror {
         self.publish(|newest| {
             (newest.declarations() != declarations)
                 .then(|| newest.with_declarations(declarations.clone(), self.clock().now()))
+        });
+    }
+
+    /// Continues with the holds that an earlier run has learned.
+    pub(crate) fn restore_usual_holds(&self, holds: UsualHolds) {
+        self.publish(|newest| {
+            (*newest.usual_holds() != holds)
+                .then(|| newest.with_usual_holds(holds, self.clock().now()))
         });
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
-use zooscope_model::{Revision, ensemble_causes, views};
+use zooscope_model::{Revision, UsualHolds, ensemble_causes, views};
 use zooscope_protocol::ensemble::EnsembleMark;
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Cause, Culprit};
@@ -25,6 +25,7 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::recorder::contention::{self, ContentionQuery, contention_map};
 use crate::recorder::summary::SummaryDatabase;
+use crate::recorder::usual_holds;
 use crate::recorder::{Recorder, marks};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -74,6 +75,7 @@ struct Sampling {
     live_since: Option<Timestamp>,
     saved_at: Option<Instant>,
     session_info_at: Option<Instant>,
+    saved_holds: UsualHolds,
 }
 
 impl Monitor {
@@ -98,6 +100,13 @@ impl Monitor {
             Vec::new()
         });
 
+        let saved_holds = database.read(usual_holds::read).unwrap_or_else(|error| {
+            let error = error_chain(&error);
+            tracing::error!(cluster, error, "earlier holds cannot be read");
+            UsualHolds::default()
+        });
+        mirror.restore_usual_holds(saved_holds.clone());
+
         let incidents = Incidents::load(records, queue_threshold, mirror.clock().read());
         Ok(Self {
             cluster: cluster.clone(),
@@ -109,7 +118,10 @@ impl Monitor {
             masks: Masks(options.masks.clone()),
             database,
             incidents: Mutex::new(incidents),
-            sampling: Mutex::default(),
+            sampling: Mutex::new(Sampling {
+                saved_holds,
+                ..Sampling::default()
+            }),
             requested_addresses: Mutex::default(),
         })
     }
@@ -123,6 +135,9 @@ impl Monitor {
                 tracing::error!(cluster = self.cluster, %error, "incidents cannot be detected");
             }
         }
+
+        let save = move || self.save_holds(&self.mirror.current(), &mut self.sampling.lock());
+        tokio::task::spawn_blocking(save).await.ok();
     }
 
     fn observe(&self) {
@@ -147,6 +162,7 @@ impl Monitor {
         if is_due(&mut sampling.saved_at, SAVE_INTERVAL, now.instant) {
             let retention_time = self.recorder.retention_time();
             self.save_waits(revision, retention_time);
+            self.save_holds(revision, &mut sampling);
             self.incidents.lock().remove_old(retention_time);
         }
 
@@ -178,6 +194,22 @@ impl Monitor {
             let waits = contention::with_clients(waits, revision);
             self.database
                 .write(|transaction| contention::save(transaction, &waits, minute, retention_time));
+        }
+    }
+
+    fn save_holds(&self, revision: &Revision, sampling: &mut Sampling) {
+        let holds = revision.usual_holds();
+        let saved = &sampling.saved_holds;
+        if holds.changes_since(saved).next().is_none() {
+            return;
+        }
+
+        let retention_time = self.recorder.retention_time();
+        let save = |transaction: &Transaction<'_>| {
+            usual_holds::save(transaction, holds, saved, retention_time)
+        };
+        if self.database.write(save) {
+            sampling.saved_holds = holds.clone();
         }
     }
 

@@ -265,6 +265,7 @@ fn row(
         culprits,
         item: cause.item,
         cure: cause.cure,
+        possible_elections: cause.possible_elections,
         count: u32::try_from(count).unwrap_or(u32::MAX),
         first_since: records.iter().map(|record| record.since).min(),
         since: current.map(|record| record.since),
@@ -312,7 +313,6 @@ mod tests {
         let fact = FindingFact::WaitingLong {
             waiter: Client::new(&lock, Some(waiter), None),
             since: Timestamp(0),
-            may_be_election: false,
         };
 
         let about = FindingScope::Lock(lock);

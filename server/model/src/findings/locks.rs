@@ -1,6 +1,7 @@
 //! Locks that are held or waited for too long, and holders whose clients may be gone.
 
 use zooscope_protocol::fact::{Client, Excerpt};
+use zooscope_protocol::finding::LongHold;
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
 use crate::directory_findings::lock_finding;
@@ -8,7 +9,6 @@ use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::DetectedLock;
 use crate::state::ClusterState;
-use crate::tree::Znode;
 
 /// Excludes elections, because leaders are expected to stay.
 pub(crate) fn contended_locks(
@@ -20,55 +20,73 @@ pub(crate) fn contended_locks(
         .iter()
         .map(|(path, lock)| (path, lock.as_ref()));
 
-    locks.filter(|(_, lock)| changes_hands(lock) && lock.counts.waiter_count > 0)
+    locks.filter(|(path, lock)| lock.counts.waiter_count > 0 && changes_hands(state, path, lock))
 }
 
 /// Whether a waiter of this lock is blocked, unlike a candidate in an election.
-pub(crate) fn changes_hands(lock: &DetectedLock) -> bool {
-    matches!(
-        lock.kind,
-        LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
-    )
+pub(crate) fn changes_hands(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> bool {
+    match lock.kind {
+        LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore => true,
+        LockKind::Election => !state.is_election(path, lock),
+        LockKind::Lease | LockKind::Barrier | LockKind::Group => false,
+    }
 }
 
 pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
+    let thresholds = &state.thresholds;
+
     for (path, lock) in contended_locks(state) {
         let Some(tenure) = state.observations.tenures.get(path) else {
             continue;
         };
 
-        let severity = state
-            .thresholds
-            .held
-            .severity(state.seconds_since(tenure.since));
-        let Some(severity) = severity else { continue };
+        // A holder that has kept a client waiting for long is named at once, even before its own threshold.
+        let held_s = state.seconds_since(tenure.since);
+        let waited_s = lock
+            .counts
+            .waiting_since
+            .map_or(0, |since| state.seconds_since(since));
+        let has_blocked = held_s.min(waited_s) >= thresholds.waiting.warn;
+        let severity = thresholds.held.severity(held_s);
+        let Some(severity) = severity.or(has_blocked.then_some(Severity::Info)) else {
+            continue;
+        };
 
         let holder = state
             .directory(path)
             .and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
 
-        let may_be_election = may_be_election(state, path, lock);
-        let fact = FindingFact::HeldLong {
+        let hold = LongHold {
+            lock: path.into(),
             holder: Client::of(&holder),
             since: tenure.since,
-            max_minutes: (!tenure.seen)
-                .then(|| round_up_to_minutes(state.seconds_since(tenure.since))),
+            is_seen: tenure.seen,
+            held_s: round_down(held_s),
+            usual_ms: state.usual_holds().usual_ms(path),
             waiter_count: lock.counts.waiter_count,
-            may_be_election,
         };
-        let severity = severity.min(max_severity(may_be_election));
+        let (fact, severity) = match state.may_be_election(path) {
+            false => (FindingFact::HeldLong { hold }, severity),
+            true if has_blocked => (FindingFact::HeldLongOrElection { hold }, Severity::Warn),
+            true => (
+                FindingFact::HeldLongOrElection { hold },
+                severity.min(Severity::Warn),
+            ),
+        };
         found.push(lock_finding(path, fact, severity, vec![holder.path]));
     }
 }
 
-/// Whole hours above two hours, so that the fact rarely changes.
-fn round_up_to_minutes(seconds: u64) -> u32 {
-    let minutes = match seconds / 60 + 1 {
-        minutes @ ..=120 => minutes,
-        minutes => minutes.next_multiple_of(60),
+/// So that the fact rarely changes.
+fn round_down(seconds: u64) -> u64 {
+    let step = match seconds {
+        ..10 => 1,
+        10..60 => 10,
+        60..7_200 => 60,
+        _ => 3_600,
     };
-    u32::try_from(minutes).unwrap_or(u32::MAX)
+    seconds - seconds % step
 }
 
 pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -88,76 +106,16 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .and_then(|directory| lock.rule.waiters(&directory, 1).pop());
         let Some(waiter) = waiter else { continue };
 
-        let may_be_election = may_be_election(state, path, lock);
         let fact = FindingFact::WaitingLong {
             waiter: Client::of(&waiter),
             since,
-            may_be_election,
         };
-        let severity = severity.min(max_severity(may_be_election));
+        let severity = match state.may_be_election(path) {
+            true => severity.min(Severity::Warn),
+            false => severity,
+        };
         found.push(lock_finding(path, fact, severity, vec![waiter.path]));
     }
-}
-
-/// An election has few candidates, and they stay. A name is evidence only for an election, because many of them are below `/locks`.
-fn may_be_election(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> bool {
-    /// More standby processes than this are rare.
-    const MAX_STANDBYS: u32 = 6;
-
-    let behaves_like_one = || {
-        lock.counts.waiter_count <= MAX_STANDBYS
-            && !changes_hands_often(state, path)
-            && !is_line_moving(state, path, lock)
-    };
-    lock.is_kind_ambiguous(state.declarations(), path)
-        && (is_named_election(path) || behaves_like_one())
-}
-
-/// Whether the lock has just changed hands while its first waiter waited. An election does that, too, when its leader fails, so the
-/// first handover does not count, nor does one whose new holder stays.
-fn is_line_moving(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> bool {
-    const MIN_DELETED: u32 = 2;
-
-    let tenure = state.observations.tenures.get(path);
-    let Some(tenure) = tenure.filter(|tenure| tenure.seen) else {
-        return false;
-    };
-
-    let stat = state.tree.get(path).map(Znode::stat);
-    let waiting_since = lock.counts.waiting_since;
-    stat.is_some_and(|stat| stat.children_deleted() >= MIN_DELETED)
-        && waiting_since.is_some_and(|since| since < tenure.since)
-        && state.seconds_since(tenure.since) < state.thresholds.held.warn
-}
-
-/// Whether the directory or its parent has such a word in its name.
-fn is_named_election(path: &ZnodePath) -> bool {
-    const WORDS: [&str; 4] = ["election", "elections", "leader", "leadership"];
-
-    let names = path.segments().rev().take(2);
-    let mut words = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
-    words.any(|word| WORDS.iter().any(|known| word.eq_ignore_ascii_case(known)))
-}
-
-/// Leaders hold for long, and candidates wait for long.
-fn max_severity(may_be_election: bool) -> Severity {
-    if may_be_election {
-        Severity::Warn
-    } else {
-        Severity::Critical
-    }
-}
-
-/// Whether contenders have left at least once an hour since the directory was created. Candidates for an election stay.
-fn changes_hands_often(state: &ClusterState, path: &ZnodePath) -> bool {
-    const MIN_DELETED: u32 = 10;
-    const HOUR_MS: u64 = 3_600_000;
-    let Some(stat) = state.tree.get(path).map(Znode::stat) else {
-        return false;
-    };
-    let deleted = stat.children_deleted();
-    deleted >= MIN_DELETED
-        && u64::from(deleted).saturating_mul(HOUR_MS) >= stat.ctime.millis_until(state.at)
 }
 
 /// Old persistent leases of a semaphore. They belong to no session, so they stay when their client dies.

@@ -161,7 +161,9 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const INFO_WATCHERS: usize = 20;
     const WARN_WATCHERS: usize = 100;
 
-    for lock in state.watched_locks() {
+    // Any number of clients may follow the leader of an election.
+    let locks = state.watched_locks();
+    for lock in locks.filter(|lock| !state.is_election(lock.directory.path, lock.lock)) {
         let most_watched = lock
             .watches
             .by_path

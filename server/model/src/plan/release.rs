@@ -36,7 +36,7 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
 }
 
 pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Warning> {
-    let kind = holder.lock.kind;
+    let (kind, _) = state.kind_of(&holder.lock_path, holder.lock);
     let reaction = Verbatim::new(holder.lock.release.reaction);
     let old_holder = match holder.lock.release.old_holder {
         OldHolder::NotTold => Warning::OldHolderNotTold { kind, reaction },

@@ -32,6 +32,7 @@ pub(super) const MUTEX: Recipe = Recipe {
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`_c_<uuid>-lock-<seq>` ephemeral: the lowest number holds.",
     release: LOCK_RELEASE,
+    is_shared: |_| true,
     ..Recipe::DEFAULT
 };
 

@@ -4,18 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::{
-    Confidence, Finding, LockKind, LockMode, QueueKind, RecipeNames, SessionId, Stat, Timestamp,
-    ZnodePath, Zxid,
+    Confidence, Finding, LockKind, QueueKind, RecipeNames, SessionId, Stat, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use super::{QueueLayout, Recipe, ReleaseRule, System, names_of};
 use crate::directory_findings;
 use crate::holders::{HolderRule, LockCounts, library_kinds};
-use crate::members::{
-    Declarations, DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence,
-};
+use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence};
 use crate::saturating_u32;
 use crate::tree::Znode;
 
@@ -41,7 +40,9 @@ pub(crate) struct DetectedRecipe {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DetectedLock {
     pub(crate) recipe: DetectedRecipe,
+    /// By the tree and the declarations. `ClusterState::kind_of` also knows the recent holds.
     pub(crate) kind: LockKind,
+    pub(crate) kind_evidence: KindEvidence,
     pub(crate) capacity: Option<u32>,
     pub(crate) rule: HolderRule,
     pub(crate) release: ReleaseRule,
@@ -154,17 +155,25 @@ impl DetectedLock {
 
         // No built-in recipe describes a directory that a second library uses, too.
         let kinds = library_kinds(directory);
-        let is_shared = rule.member_kind().is_some_and(|own| kinds.contains(&own));
-        let rule = if is_shared && rule.has_queue() {
+        let has_other_library = rule.member_kind().is_some_and(|own| kinds.contains(&own));
+        let rule = if has_other_library && rule.has_queue() {
             detected.confidence = Confidence::Likely;
             HolderRule::SeveralLibraries
         } else {
             rule
         };
 
+        let is_likely_mutex = kind == LockKind::Mutex && detected.confidence == Confidence::Likely;
+        let kind_evidence = if is_likely_mutex || (recipe.is_shared)(directory) {
+            KindEvidence::Missing
+        } else {
+            KindEvidence::Layout
+        };
+
         Self {
             recipe: detected,
             kind,
+            kind_evidence,
             capacity: rule.capacity(directory),
             rule,
             release: if kind == LockKind::Group {
@@ -175,39 +184,6 @@ impl DetectedLock {
             counts: rule.counts(directory),
             findings: directory_findings::of_lock(directory, &rule),
         }
-    }
-
-    /// Whether mutexes and elections both have this layout, and no declaration says which it is.
-    pub(crate) fn is_kind_ambiguous(&self, declarations: &Declarations, path: &ZnodePath) -> bool {
-        let is_election =
-            |name: &&str| name.ends_with("Election") || name.ends_with("LeaderSelector");
-        let is_shared = match self.recipe.confidence {
-            Confidence::Declared => false,
-            Confidence::Certain => {
-                self.kind == LockKind::Mutex && self.recipe.names.iter().any(is_election)
-            }
-            Confidence::Likely => matches!(self.kind, LockKind::Mutex | LockKind::Election),
-        };
-
-        is_shared && self.recipe.protection.is_none() && declarations.marked_kind(path).is_none()
-    }
-
-    /// Makes a detected mutex an election, or the reverse, if an annotation says so. Both have the same holder.
-    pub(crate) fn marked(mut self, declarations: &Declarations, path: &ZnodePath) -> Self {
-        let is_markable = self.recipe.declared.is_none()
-            && matches!(self.kind, LockKind::Mutex | LockKind::Election);
-        let Some(kind) = declarations.marked_kind(path).filter(|_| is_markable) else {
-            return self;
-        };
-
-        self.kind = kind;
-        if let HolderRule::First { mode, .. } | HolderRule::Znode { mode, .. } = &mut self.rule {
-            *mode = match kind {
-                LockKind::Election => LockMode::Candidate,
-                _ => LockMode::Exclusive,
-            };
-        }
-        self
     }
 
     /// The same lock without contenders.

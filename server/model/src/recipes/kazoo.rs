@@ -29,6 +29,7 @@ pub(super) const LOCK: Recipe = Recipe {
     release: LOCK_RELEASE,
     // A NonBlockingLease briefly takes such a lock beside its own znode.
     matches: |directory| directory.znode.child(LEASE_HOLDER).is_none(),
+    is_shared: |_| true,
     ..Recipe::DEFAULT
 };
 

@@ -124,6 +124,7 @@ pub(super) const SINGLE_ELECTION: Recipe = Recipe {
     matches: |directory| {
         is_watched(directory) && kind_of_name(directory.path.name()) == Some(LockKind::Election)
     },
+    is_shared: |directory| words(directory.path.name()).len() > 1,
     ..SINGLE_LOCK
 };
 

@@ -104,6 +104,11 @@ pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
     matches: |directory| {
         kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election)
     },
+    // A word in the name of a directory, as in `leader-board`, does not show an election.
+    is_shared: |directory| {
+        let label = first_label(directory, MemberKind::Sequential);
+        label.and_then(kind_of_label) != Some(LockKind::Election)
+    },
     ..DOCUMENTED_LOCK
 };
 
@@ -125,8 +130,7 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
 /// Whether the directory of an unknown program is a lock or an election.
 fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<LockKind> {
     directory.all_are(members).then_some(())?;
-    let first = directory.members(members).and_then(Members::first)?;
-    let (label, _) = sequence::split(&first.name)?;
+    let label = first_label(directory, members)?;
     let watches_predecessors = directory
         .member_index
         .is_some_and(|index| index.evidence.watches_predecessors);
@@ -138,6 +142,12 @@ fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<Loc
     kind_of_label(label)
         .or_else(|| names.into_iter().find_map(kind_of_name))
         .or_else(|| watches_predecessors.then_some(LockKind::Mutex))
+}
+
+/// The name of the first member without its number.
+fn first_label<'a>(directory: &Directory<'a>, members: MemberKind) -> Option<&'a str> {
+    let first = directory.members(members).and_then(Members::first)?;
+    sequence::split(&first.name).map(|(label, _)| label)
 }
 
 const ELECTION_WORDS: [&str; 9] = [

@@ -39,7 +39,7 @@ impl Revision {
 
         let note = EventNote::Lock {
             client: Client::of(&member),
-            kind: lock.kind,
+            kind: self.kind_of(&path, lock).0,
             step,
         };
         Some((path, note))

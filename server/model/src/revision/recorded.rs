@@ -22,6 +22,7 @@ use crate::recipes::{DetectedLock, outer_directory};
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
 use crate::tree::{Record, Tree, Znode, diff};
+use crate::usual_holds::UsualHolds;
 
 /// The directory of a lock, a child of it, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
@@ -70,6 +71,8 @@ pub struct RecordedMoment {
     pub queues: Vec<Queue>,
     /// The addresses of clients by session.
     pub clients: BTreeMap<SessionId, String>,
+    /// Not recorded for each moment. Like the thresholds, they are those of the present.
+    pub usual_holds: UsualHolds,
 }
 
 impl RecordedChanges {
@@ -195,6 +198,7 @@ impl Revision {
             znodes,
             queues,
             clients,
+            usual_holds,
         } = moment;
 
         let mut tree = Tree::default();
@@ -242,7 +246,10 @@ impl Revision {
                 znodes: tree.len(),
                 ..info
             },
-            observations: recorded_observations(&tree, &catalog, &znodes),
+            observations: Observations {
+                usual_holds,
+                ..recorded_observations(&tree, &catalog, &znodes)
+            },
             session_report: Arc::new(session_report),
             queue_samples: queues
                 .into_iter()
@@ -279,6 +286,7 @@ fn recorded_observations(
                 czxid: holder.czxid,
                 since,
                 seen: seen.is_some(),
+                standbys_until: None,
             };
 
             if let Some(since) = znodes

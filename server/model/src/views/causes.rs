@@ -1,6 +1,7 @@
 //! The causes of a revision with their clients and their cures.
 
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
+use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
     Cause, CausesQuery, Culprit, Cure, CureKind, HoldStart, ProblemClient, ProblemItem, ProblemKey,
 };
@@ -50,6 +51,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
             cure: None,
             culprits: Vec::new(),
             item: None,
+            possible_elections: possible_elections(revision, &findings[group.cause]),
         }
     };
 
@@ -228,6 +230,19 @@ fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
     })
 }
 
+/// The locks of a finding that would have none if they were elections.
+fn possible_elections(revision: &Revision, finding: &Finding) -> Vec<ZnodePath> {
+    const MAX_LOCKS: usize = 8;
+
+    let is_about_waits = matches!(
+        finding.profile().role,
+        FindingRole::Deadlock | FindingRole::Hold | FindingRole::Wait
+    );
+    let locks = finding.locks().into_iter();
+    let unsure = locks.filter(|lock| is_about_waits && revision.may_be_election(lock));
+    unsure.take(MAX_LOCKS).cloned().collect()
+}
+
 fn cure(revision: &Revision, finding: &Finding) -> Option<Cure> {
     match &finding.about {
         FindingScope::Lock(path) => lock_cure(revision, path, finding),
@@ -249,24 +264,11 @@ fn lock_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
     if blockage.is_some() {
         return Some(new_cure(CureKind::Cure, path, blockage));
     }
-    if finding.may_be_election() {
-        return Some(new_cure(CureKind::MarkElection, path, None));
-    }
 
-    if finding.profile().cure != Some(CureKind::Release) {
-        return None;
+    match finding.profile().cure? {
+        CureKind::Release => release(revision, path, finding.members.first()?),
+        CureKind::Cure | CureKind::DeadLetter | CureKind::GiveBack => None,
     }
-    if finding.code() != FindingCode::WaitingLong {
-        return release(revision, path, finding.members.first()?);
-    }
-
-    let holders = state.lock(path)?.rule.holders(&state.directory(path)?, 1);
-    let holder = holders.first()?;
-
-    // A lock that changes hands is only busy: the next holder would keep it just as long.
-    let tenure = state.observations.tenures.get(path)?;
-    let is_stuck = state.seconds_since(tenure.since) >= state.thresholds.waiting.warn;
-    release(revision, path, &holder.path).filter(|_| is_stuck)
 }
 
 fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Cure> {
@@ -293,7 +295,7 @@ fn queue_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Optio
             to: ReturnPosition::Same,
             force: true,
         }),
-        CureKind::Release | CureKind::Cure | CureKind::MarkElection => return None,
+        CureKind::Release | CureKind::Cure => return None,
     };
 
     let is_possible = is_item_away(state, &action) || plan_following(state, "", &action).is_ok();

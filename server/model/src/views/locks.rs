@@ -14,6 +14,7 @@ use zooscope_protocol::{
 use super::list::{ListPosition, page};
 use super::{Query, protection, remedies};
 use crate::directory_findings::lock_finding;
+use crate::findings::changes_hands;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::recipes::DetectedLock;
@@ -91,10 +92,15 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
 
     let mut findings = revision.findings().at(path);
     findings.extend(lease_finding(revision, lock, &directory));
+
+    let (kind, kind_evidence) = revision.kind_of(path, lock);
+    let usual_hold_ms = revision.usual_holds().usual_ms(path);
     Some(Lock {
+        kind,
+        kind_evidence,
+        usual_hold_ms: usual_hold_ms.filter(|_| changes_hands(revision, path, lock)),
         recipe: lock.recipe.libraries(),
         system: lock.recipe.system.map(str::to_owned),
-        kind_ambiguous: lock.is_kind_ambiguous(revision.declarations(), path),
         protection: protection(revision, path, &lock.recipe),
         holders,
         waiters: revision.visible_members(lock.rule.waiters(&directory, max_members)),
@@ -120,7 +126,6 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
 
     Lock {
         path: path.clone(),
-        kind: lock.kind,
         confidence: lock.recipe.confidence,
         capacity: lock.capacity,
         held_by: if has_ended { 0 } else { lock.counts.held_by },

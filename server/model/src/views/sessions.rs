@@ -182,8 +182,8 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
 
         memberships.push(LockMembership {
             waiter_count: revision.waiter_count(&lock_path, lock),
+            kind: revision.kind_of(&lock_path, lock).0,
             lock: lock_path,
-            kind: lock.kind,
             member,
         });
     }

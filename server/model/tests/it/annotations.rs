@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use zooscope_model::{Catalog, DeclaredRecipe, Revision, plan, views};
 use zooscope_protocol::action::{SessionTarget, WarningCode};
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, Declaration, FindingCode, LockKind, LockMode, RefusalCode, SessionId, Severity,
@@ -174,11 +175,17 @@ fn mark_decides_whether_a_long_wait_is_a_problem() {
     let severity = |revision| expect_finding(revision, FindingCode::WaitingLong).severity;
 
     let unmarked = mark("/locks", DeclaredKind::Mutex);
-    assert!(lock_at(&unmarked, "/locks/a").kind_ambiguous);
+    assert_eq!(
+        lock_at(&unmarked, "/locks/a").kind_evidence,
+        KindEvidence::Missing
+    );
     assert_eq!(severity(&unmarked), Severity::Warn);
 
     let mutex = mark("/locks/a", DeclaredKind::Mutex);
-    assert!(!lock_at(&mutex, "/locks/a").kind_ambiguous);
+    assert_eq!(
+        lock_at(&mutex, "/locks/a").kind_evidence,
+        KindEvidence::Declaration
+    );
     assert_eq!(severity(&mutex), Severity::Critical);
 
     let election = mark("/locks/*", DeclaredKind::Election);

@@ -36,7 +36,7 @@ fn twenty_from(first: i64) -> Vec<i64> {
 fn problems_locks_and_overview_are_ranked_by_harm() {
     let mut zk = TestTree::default();
     zk.kazoo("/a/standby", &[41, 42, 43]);
-    zk.kazoo("/b/billing", &twenty_from(11));
+    zk.go("/b/billing", &twenty_from(11));
     zk.kazoo("/c/behind", &[3, 4]);
     zk.kazoo("/d/x", &[1, 2, 3]);
     zk.kazoo("/d/y", &[2, 1]);
@@ -49,10 +49,7 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
     );
     let cure = |cause: &Cause| cause.cure.as_ref().map(|cure| cure.kind);
     let cures: Vec<_> = causes.iter().map(cure).collect();
-    assert_eq!(
-        cures,
-        [CureKind::Release, CureKind::Release, CureKind::MarkElection].map(Some)
-    );
+    assert_eq!(cures, [Some(CureKind::Release); 3]);
 
     let deadlock = &causes[0];
     assert_eq!(deadlock.symptoms.len(), 6, "a hold and a wait at each lock");
@@ -76,7 +73,6 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
 
     let deadlocked = lock_at(&revision, "/d/x");
     assert!(deadlocked.deadlocked && !lock_at(&revision, "/c/behind").deadlocked);
-    assert!(!deadlocked.findings.iter().any(Finding::may_be_election));
 }
 
 #[test]
@@ -94,7 +90,7 @@ fn waits_behind_a_stuck_holder_belong_to_it() {
 #[test]
 fn holder_leads_with_the_severity_of_the_wait() {
     let mut zk = TestTree::default();
-    zk.kazoo("/l", &twenty_from(1));
+    zk.go("/l", &twenty_from(1));
 
     let cause = causes(&after(&zk, 70)).remove(0);
     assert_eq!(
@@ -114,36 +110,15 @@ fn short_wait_is_no_problem() {
 }
 
 #[test]
-fn named_election_stays_one_with_many_candidates() {
+fn moving_line_is_a_long_wait_without_a_cure() {
     let mut zk = TestTree::default();
-    zk.kazoo("/app/election/jobs", &twenty_from(1));
-    zk.kazoo("/app/leaderboard", &twenty_from(21));
+    zk.go("/l", &[1, 2, 3, 4]);
+    let before = zk.revision();
 
-    let causes = causes(&after(&zk, 700));
-    let levels: Vec<_> = causes.iter().map(|cause| cause.harm.level).collect();
-    assert_eq!(levels, [HarmLevel::Critical, HarmLevel::ProbableElection]);
-    assert_eq!(
-        causes[1].finding.title(),
-        "Probable election: /app/election/jobs"
-    );
-}
+    zk.advance(70);
+    zk.delete(&zk.nth_child("/l", 0));
+    let cause = causes(&zk.after(&before)).remove(0);
 
-#[test]
-fn moving_line_is_no_election() {
-    let mut zk = TestTree::default();
-    zk.kazoo("/l", &[1, 2, 3, 4]);
-    let mut revision = zk.revision();
-
-    let mut hand_over = || {
-        zk.advance(35);
-        zk.delete(&zk.nth_child("/l", 0));
-        revision = zk.after(&revision);
-        causes(&revision).remove(0)
-    };
-
-    assert_eq!(hand_over().finding.title(), "Probable election: /l");
-
-    let cause = hand_over();
     assert_eq!(cause.finding.title(), "Long wait: /l");
     assert_eq!((cause.harm.level, cause.cure), (HarmLevel::Critical, None));
 }

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use zooscope_model::{
     Catalog, Declarations, DeclaredRecipe, Revision, Tree, built_in_recipes, plan, views,
 };
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
@@ -604,9 +605,13 @@ fn built_in_recipes_include_recorded_ones() {
     let known = built_in_recipes();
     for file in Fixture::files() {
         let revision = fixture(&file);
-        let locks = all_locks(&revision)
-            .into_iter()
-            .map(|lock| (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence));
+        let locks = all_locks(&revision).into_iter().map(|lock| {
+            let kind = match lock.kind_evidence {
+                KindEvidence::Name => LockKind::Mutex,
+                _ => lock.kind,
+            };
+            (lock.recipe, RecipeKind::Lock(kind), lock.confidence)
+        });
 
         let queues = all_queues(&revision).into_iter().map(|queue| {
             (

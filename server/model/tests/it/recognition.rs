@@ -119,7 +119,7 @@ fn locks_match_client_reports() {
     for (file, kind, recipe) in [
         ("kazoo-2.11-lock", LockKind::Mutex, "kazoo.Lock"),
         ("kazoo-2.11-lock-idle", LockKind::Mutex, "kazoo.Lock"),
-        ("kazoo-2.11-election", LockKind::Mutex, "kazoo.Election"),
+        ("kazoo-2.11-election", LockKind::Election, "kazoo.Election"),
         ("kazoo-2.11-rwlock", LockKind::ReadWrite, "kazoo.ReadLock"),
         (
             "kazoo-2.11-rwlock-writer-holds",

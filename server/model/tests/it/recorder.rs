@@ -48,6 +48,7 @@ fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
     let moment = RecordedMoment {
         declarations,
         znodes: znodes.clone(),
+        usual_holds: live.usual_holds().clone(),
         ..RecordedMoment::default()
     };
     Revision::recorded(live.info.clone(), live.at, moment)

@@ -107,6 +107,14 @@ impl TestTree {
         }
     }
 
+    /// Adds contenders to a lock of go-zookeeper, whose layout is evidence for a lock.
+    pub(crate) fn go(&mut self, lock: &str, sessions: &[i64]) {
+        for (number, session) in sessions.iter().enumerate() {
+            let object = hex(self.zxid as u32 + 1);
+            self.ephemeral(&format!("{lock}/_c_{object}-lock-{number:010}"), *session);
+        }
+    }
+
     /// Creates a kazoo semaphore without a free lease.
     pub(crate) fn semaphore(&mut self, path: &str, holders: &[i64], waiters: &[i64]) {
         self.create(path, 0, holders.len().to_string().as_bytes());

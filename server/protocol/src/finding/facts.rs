@@ -52,16 +52,9 @@ fact!(
         /// Curator has appended another sequence number to the name of an item (CURATOR-56).
         GrowingName { item: FactPath },
         /// A lock with waiters has had one holder for longer than the threshold.
-        HeldLong {
-            holder: Client,
-            /// When the holder acquired the lock, or when it queued.
-            since: Timestamp,
-            /// `null` if the console saw the acquisition. Otherwise the time since the holder queued, which is all that ZooKeeper stores.
-            /// Rounded up to minutes, and to hours above two hours.
-            max_minutes: Option<u32>,
-            waiter_count: u32,
-            may_be_election: bool,
-        },
+        HeldLong { hold: LongHold },
+        /// The same, where nothing tells a stuck lock from a healthy election.
+        HeldLongOrElection { hold: LongHold },
         /// Many sessions watch one znode of a lock.
         Herd { znode: FactPath, session_count: u32 },
         /// The holder of a lock with waiters has no connection.
@@ -222,11 +215,7 @@ fact!(
             exclusion: Exclusion,
         },
         /// The first waiter of a lock has waited for longer than the threshold.
-        WaitingLong {
-            waiter: Client,
-            since: Timestamp,
-            may_be_election: bool,
-        },
+        WaitingLong { waiter: Client, since: Timestamp },
         /// A waiter watches a contender behind it, as kazoo's readers did before 2.9.
         WatchesLater {
             waiter: Client,
@@ -263,6 +252,23 @@ fact!(
         pub client: Client,
         pub holds: FactPath,
         pub waits_for: FactPath,
+    }
+);
+
+fact!(
+    /// A hold for which others wait.
+    pub struct LongHold {
+        pub lock: FactPath,
+        pub holder: Client,
+        /// When the holder acquired the lock, or when it queued.
+        pub since: Timestamp,
+        /// Whether the console saw the acquisition. Otherwise `since` is when the holder queued, which is all that ZooKeeper stores.
+        pub is_seen: bool,
+        /// The time since then, rounded down to ten seconds, above a minute to minutes, and above two hours to hours.
+        pub held_s: u64,
+        /// The median of the lock's last holds. `null` if too few were recorded.
+        pub usual_ms: Option<u32>,
+        pub waiter_count: u32,
     }
 );
 

@@ -1,10 +1,11 @@
 //! The sentences of findings, of the advice for deadlocks, and of detection reasons.
 
 use super::{Wording, ensemble, system};
+use crate::duration::{format_duration, format_upper_bound};
 use crate::fact::{Client, Excerpt, FactPath, Verbatim};
 use crate::finding::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, Exclusion, FindingCode, FindingFact,
-    ForeignChildEffect, ItemClaim, OwnedZnode, Period, RetryEvidence,
+    ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
 use crate::{SessionId, Timestamp, Zxid};
@@ -21,10 +22,7 @@ impl Wording for FindingFact {
             Self::FollowerLags { server, since } => ensemble::follower_lags(server, *since),
             Self::ForeignChild { example, is_only, expected_creator, effect } => foreign_child(example.as_ref(), *is_only, *expected_creator, effect),
             Self::GrowingName { item } => growing_name(item),
-            Self::HeldLong { holder, since, max_minutes, waiter_count, may_be_election } => {
-                held_long(holder, *since, *max_minutes, *waiter_count)
-                    + election_remark(*may_be_election)
-            }
+            Self::HeldLong { hold } | Self::HeldLongOrElection { hold } => held_long(hold),
             Self::Herd { znode, session_count } => herd(znode, *session_count),
             Self::HolderDisconnected { holder, expires } => holder_disconnected(holder, *expires),
             Self::HolderWaits { holder } => holder_waits(holder),
@@ -57,7 +55,7 @@ impl Wording for FindingFact {
             Self::TakenOrphan { count, example } => taken_orphan(*count, example),
             Self::TurnedAway { holder, since } => turned_away(holder, *since),
             Self::TwoLibraries { first, second, exclusion } => two_libraries(first, second, *exclusion),
-            Self::WaitingLong { waiter, since, may_be_election } => waiting_long(waiter, *since) + election_remark(*may_be_election),
+            Self::WaitingLong { waiter, since } => waiting_long(waiter, *since),
             Self::WatchesLater { waiter, znode, watched, has_cure } => watches_later(waiter, znode, watched, *has_cure),
             Self::WedgedSemaphore { lease, since } => wedged_semaphore(lease, *since),
             Self::ZxidWentBack { at, from, to } => zxid_went_back(*at, *from, *to),
@@ -80,6 +78,7 @@ impl FindingCode {
             ),
             Self::GrowingName => ("name that keeps growing", "names that keep growing"),
             Self::HeldLong => ("lock held too long", "locks held too long"),
+            Self::HeldLongOrElection => ("stuck lock or election", "stuck locks or elections"),
             Self::Herd => ("thundering herd", "thundering herds"),
             Self::HolderDisconnected => ("disconnected holder", "disconnected holders"),
             Self::HolderWaits => ("misdetected lock", "misdetected locks"),
@@ -232,25 +231,27 @@ fn deadlock(
     )
 }
 
-fn held_long(
-    holder: &Client,
-    since: Timestamp,
-    max_minutes: Option<u32>,
-    waiter_count: u32,
-) -> String {
-    let period = match max_minutes {
-        None => format!("since {since:#}"),
-        Some(minutes) => {
-            let millis = u64::from(minutes.saturating_sub(1)) * 60_000;
-            format!("for up to {}", crate::duration::format_upper_bound(millis))
-        }
+fn held_long(hold: &LongHold) -> String {
+    let duration = match hold.held_s {
+        seconds if !hold.is_seen => format!("up to {}", format_upper_bound(seconds * 1_000)),
+        seconds @ ..60 => format!("{seconds} s"),
+        seconds @ ..7_200 => format!("{}m", seconds / 60),
+        seconds @ ..172_800 => format!("{}h", seconds / 3_600),
+        seconds => format!("{}d", seconds / 86_400),
     };
-    let waiters = match waiter_count {
+    let usual = hold.usual_ms.map_or_else(String::new, |usual_ms| {
+        format!(", usually {}", format_duration(usual_ms.into()))
+    });
+    let waiters = match hold.waiter_count {
         1 => "1 client waits".to_owned(),
         count => format!("{count} clients wait"),
     };
 
-    format!("{} has held this lock {period}. {waiters}.", holder.label())
+    format!(
+        "{} has held {} for {duration}{usual}. {waiters}.",
+        hold.holder.label(),
+        hold.lock.text()
+    )
 }
 
 fn waiting_long(waiter: &Client, since: Timestamp) -> String {
@@ -258,14 +259,6 @@ fn waiting_long(waiter: &Client, since: Timestamp) -> String {
         "{} has been waiting for this lock since {since:#}.",
         waiter.label()
     )
-}
-
-fn election_remark(may_be_election: bool) -> &'static str {
-    if may_be_election {
-        " This is normal for a leader election."
-    } else {
-        ""
-    }
 }
 
 fn holder_disconnected(holder: &Client, expires: Option<Timestamp>) -> String {

@@ -12,11 +12,7 @@ impl Finding {
     pub fn title(&self) -> String {
         const MAX_LOCKS: usize = 3;
 
-        let name = if self.may_be_election() {
-            "probable election"
-        } else {
-            self.code().names().0
-        };
+        let (name, _) = self.code().names();
         let mut letters = name.chars();
         let initial = letters.next().unwrap_or_default().to_ascii_uppercase();
         let name = format!("{initial}{}", letters.as_str());
@@ -113,7 +109,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::FollowerLags { server, .. } => format!("{} lagged behind the leader.", server.text()),
         Fact::ForeignChild { .. } => "This directory had children that its clients did not create.".to_owned(),
         Fact::GrowingName { item } => format!("Consumers ignored {}, because its name had several sequence numbers.", item.name()),
-        Fact::HeldLong { holder, waiter_count, .. } => format!("{} held this lock while {} waited.", holder.label(), counted(*waiter_count, "client")),
+        Fact::HeldLong { hold } | Fact::HeldLongOrElection { hold } => format!("{} held this lock while {} waited.", hold.holder.label(), counted(hold.waiter_count, "client")),
         Fact::Herd { znode, session_count } => format!("{session_count} sessions watched {}.", znode.name()),
         Fact::HolderDisconnected { holder, .. } => format!("{} held this lock without a connection.", holder.label()),
         Fact::HolderWaits { holder } => format!("{} looked like the holder, but waited for another client.", holder.label()),

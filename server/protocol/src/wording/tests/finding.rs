@@ -4,7 +4,7 @@ use super::{CLIENT_NAME, DATA_TIME, assert_sentences, client, path, session, zno
 use crate::fact::{Client, Excerpt, Verbatim};
 use crate::finding::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, Exclusion, FindingCode, FindingFact,
-    ForeignChildEffect, ItemClaim, OwnedZnode, Period, QuotaUnit, RetryEvidence,
+    ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, QuotaUnit, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
 use crate::{Finding, FindingScope, SessionId, Severity, Timestamp, Zxid};
@@ -51,13 +51,16 @@ fn deadlocks() -> Vec<FindingFact> {
 }
 
 fn holders() -> Vec<FindingFact> {
-    let held = |max_minutes, waiter_count, may_be_election| FindingFact::HeldLong {
+    let hold = |is_seen, held_s, usual_ms, waiter_count| LongHold {
+        lock: path("locks/pay"),
         holder: client(),
         since: SINCE,
-        max_minutes,
+        is_seen,
+        held_s,
+        usual_ms,
         waiter_count,
-        may_be_election,
     };
+    let held = |hold| FindingFact::HeldLong { hold };
     let disconnected = |expires| FindingFact::HolderDisconnected {
         holder: client(),
         expires,
@@ -75,10 +78,13 @@ fn holders() -> Vec<FindingFact> {
     let end = || Excerpt::new(&znode("nightly/lease_holder"), DATA_TIME);
 
     vec![
-        held(None, 1, false),
-        held(Some(16), 19, false),
-        held(Some(180), 2, true),
-        held(Some(4_320), 2, true),
+        held(hold(true, 720, Some(400), 19)),
+        held(hold(true, 30, None, 1)),
+        held(hold(false, 10_800, None, 2)),
+        held(hold(false, 259_200, None, 2)),
+        FindingFact::HeldLongOrElection {
+            hold: hold(true, 720, None, 1),
+        },
         disconnected(Some(SINCE)),
         disconnected(None),
         FindingFact::HolderWaits { holder: client() },
@@ -104,11 +110,6 @@ fn holders() -> Vec<FindingFact> {
 }
 
 fn waiters() -> Vec<FindingFact> {
-    let waiting = |may_be_election| FindingFact::WaitingLong {
-        waiter: client(),
-        since: SINCE,
-        may_be_election,
-    };
     let leaked = |is_holding| FindingFact::LeakedContender {
         session: session(),
         first: path(HOLDER),
@@ -128,8 +129,10 @@ fn waiters() -> Vec<FindingFact> {
     };
 
     vec![
-        waiting(false),
-        waiting(true),
+        FindingFact::WaitingLong {
+            waiter: client(),
+            since: SINCE,
+        },
         leaked(true),
         leaked(false),
         self_wait(None),

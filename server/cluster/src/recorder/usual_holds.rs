@@ -1,0 +1,60 @@
+//! Saves the last holds of each family of locks in the summary database, so that a restart forgets no evidence.
+
+use rusqlite::{Connection, Transaction, params};
+use zooscope_model::{RecentHolds, UsualHolds};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::summary::KEEP_MS;
+
+/// `durations` has four bytes for each hold: its milliseconds, big-endian.
+pub(super) const SCHEMA: &str = "
+CREATE TABLE IF NOT EXISTS hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
+";
+
+/// Writes what differs from `saved`. Also deletes the families that have not been held since they expired by `retention_time`.
+pub(crate) fn save(
+    transaction: &Transaction<'_>,
+    holds: &UsualHolds,
+    saved: &UsualHolds,
+    retention_time: Timestamp,
+) -> rusqlite::Result<()> {
+    let mut insert = transaction
+        .prepare("INSERT OR REPLACE INTO hold (family, at, durations) VALUES (?, ?, ?)")?;
+    let mut delete = transaction.prepare("DELETE FROM hold WHERE family = ?")?;
+
+    for (family, recent) in holds.changes_since(saved) {
+        let Some(RecentHolds { at, durations_ms }) = recent else {
+            delete.execute([family.as_str()])?;
+            continue;
+        };
+
+        let durations: Vec<u8> = durations_ms
+            .iter()
+            .flat_map(|ms| ms.to_be_bytes())
+            .collect();
+        insert.execute(params![family.as_str(), at.0, durations])?;
+    }
+
+    let oldest = retention_time.0.saturating_sub(KEEP_MS);
+    transaction.execute("DELETE FROM hold WHERE at < ?", [oldest])?;
+    Ok(())
+}
+
+pub(crate) fn read(connection: &Connection) -> rusqlite::Result<UsualHolds> {
+    let mut select = connection.prepare("SELECT family, at, durations FROM hold")?;
+    let rows = select.query_map([], |row| {
+        let family: String = row.get(0)?;
+        let durations: Vec<u8> = row.get(2)?;
+
+        let (durations, _) = durations.as_chunks();
+        let recent = RecentHolds {
+            at: Timestamp(row.get(1)?),
+            durations_ms: durations.iter().copied().map(u32::from_be_bytes).collect(),
+        };
+        Ok(ZnodePath::parse(&family)
+            .ok()
+            .map(|family| (family, recent)))
+    })?;
+
+    rows.filter_map(Result::transpose).collect()
+}

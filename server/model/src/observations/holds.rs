@@ -1,0 +1,108 @@
+//! Follows the first holder of each lock, and learns from each hold that ends.
+
+use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+
+use super::{Change, Observations};
+
+/// The tenure of the first holder of a lock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Tenure {
+    pub(crate) holder: ZnodePath,
+    pub(crate) czxid: Zxid,
+    /// When it acquired the lock, or when it queued if `seen` is false.
+    pub(crate) since: Timestamp,
+    pub(crate) seen: bool,
+    /// The contenders up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of
+    /// them leads briefly, which shows neither a lock nor an unstable election.
+    pub(crate) standbys_until: Option<Zxid>,
+}
+
+impl Observations {
+    /// `was_followed` says whether the lock was known before this change.
+    pub(super) fn observe_holder(
+        &mut self,
+        path: &ZnodePath,
+        change: &Change<'_>,
+        was_followed: bool,
+    ) {
+        let lock = change.catalog.locks.get(path);
+        let holder = lock.and_then(|lock| {
+            let directory = change.catalog.directory(change.tree, path)?;
+            lock.rule.holders(&directory, 1).pop()
+        });
+
+        let known = self.tenures.get(path);
+        let is_same = known.zip(holder.as_ref()).is_some_and(|(tenure, holder)| {
+            // Znodes without a czxid differ in the time at which the console first saw them.
+            let may_be_same =
+                holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created;
+            may_be_same && tenure.holder == holder.path && tenure.czxid == holder.czxid
+        });
+        if is_same {
+            return;
+        }
+
+        let standbys_until = match known.cloned() {
+            Some(ended) => self.end_hold(path, &ended, change),
+            None => None,
+        };
+
+        let Some(holder) = holder else {
+            if self.tenures.remove(path).is_none() && has_missed_hold(path, change) {
+                self.usual_holds.add(path, 0, change.at);
+            }
+            return;
+        };
+
+        // No event reports a private holder, so a new lock may have been held for a while.
+        let seen = change.is_complete && (holder.has_stat() || was_followed);
+        let tenure = Tenure {
+            since: if seen { change.at } else { holder.created },
+            holder: holder.path,
+            czxid: holder.czxid,
+            seen,
+            standbys_until,
+        };
+        self.tenures.insert(path.clone(), tenure);
+    }
+
+    /// Returns `standbys_until` for the next tenure.
+    fn end_hold(&mut self, path: &ZnodePath, ended: &Tenure, change: &Change<'_>) -> Option<Zxid> {
+        let duration_ms = ended.since.millis_until(change.at);
+        let is_long = duration_ms >= change.thresholds.short_hold_ms();
+        let was_standby = ended.standbys_until.is_some_and(|last| ended.czxid <= last);
+
+        // The holder may only have lost its place, because the directory is recognised differently.
+        let znode = change.tree.get(&ended.holder);
+        let has_left = znode.is_none_or(|znode| znode.stat().czxid != ended.czxid);
+        if ended.seen && change.is_complete && has_left && (is_long || !was_standby) {
+            self.usual_holds.add(path, duration_ms, change.at);
+        }
+
+        if is_long {
+            change
+                .tree
+                .get(path)
+                .map(|directory| directory.stat().pzxid)
+        } else {
+            ended.standbys_until
+        }
+    }
+}
+
+/// Whether a child has come and gone in an empty directory before the mirror could read it. In a lock that is a very short hold.
+fn has_missed_hold(path: &ZnodePath, change: &Change<'_>) -> bool {
+    let Some(after) = change.tree.get(path).filter(|_| change.is_complete) else {
+        return false;
+    };
+    let Some(before) = change.old_tree.get(path) else {
+        return false;
+    };
+
+    let (old, new) = (before.stat(), after.stat());
+    before.child_count() == 0
+        && after.child_count() == 0
+        && old.czxid == new.czxid
+        && new.children_created() > old.children_created()
+        && new.children_deleted() > old.children_deleted()
+}
