@@ -209,6 +209,14 @@ pub fn clients_wait(count: u32) -> String {
     many(u64::from(count), "client waits", "clients wait")
 }
 
+/// Like [`clients_wait`], but `2 standbys` in an election.
+pub fn waiters(kind: LockKind, count: u32) -> String {
+    match kind {
+        LockKind::Election => many(u64::from(count), "standby", "standbys"),
+        _ => clients_wait(count),
+    }
+}
+
 pub fn shown_of(shown: usize, total: u32) -> String {
     format!(
         "Showing the first {} of {}. Use the filter to find others.",

@@ -1,13 +1,16 @@
 //! Lists deadlocks, with a button that resolves each.
 
 use leptos::prelude::*;
-use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
+use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::components::{age, dynamic, level_mark, name_text, path_suffix, release_at};
 use crate::format::{Level, identity_name, short_session};
+use crate::pages::lock::mark::election_buttons;
 use crate::router::{Page, Router};
 use crate::text;
+
+const MAX_MARKS: usize = 4;
 
 /// Empty without deadlocks. With `to_graph`, each links to the Waits page.
 pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> impl IntoView {
@@ -43,6 +46,18 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
         .as_ref()
         .map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
 
+    let unsure = deadlock
+        .members
+        .iter()
+        .filter(|member| member.may_be_election);
+    let unsure: Vec<ZnodePath> = unsure
+        .take(MAX_MARKS)
+        .map(|member| member.holds.clone())
+        .collect();
+    let marks = (!unsure.is_empty()).then(|| {
+        view! { <p class="footnote kind-mark">{text::DEADLOCK_OR_ELECTION} {election_buttons(&unsure, true)}</p> }
+    });
+
     let graph_link = to_graph.then(|| {
         view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
     });
@@ -57,6 +72,7 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
                 </p>
                 <p class="sentence">{members}</p>
                 {suggestion}
+                {marks}
             </div>
             <div class="deadlock-actions">{release} {graph_link}</div>
         </li>

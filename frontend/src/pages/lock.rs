@@ -85,7 +85,7 @@ fn headline(lock: Memo<Option<Lock>>, holder: Memo<Option<Member>>) -> AnyView {
 
 fn lock_facts(lock: &Lock) -> impl IntoView + use<> {
     let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
-    let blocked = (lock.waiter_count > 0)
+    let blocked = (lock.blocked_total > 0)
         .then(|| text::waiting_and_blocked(lock.waiter_count, lock.blocked_total));
 
     view! {

@@ -208,8 +208,9 @@ fn membership_section(
 
         let blocked = move || {
             let count = membership.read().as_ref()?.waiter_count;
+            let kind = membership.read().as_ref()?.kind;
             (holding && count > 0)
-                .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
+                .then(|| view! { <span class="num tail">{text::waiters(kind, count)}</span> })
         };
 
         let has_no_stat = move || {

@@ -5,7 +5,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
 
 use crate::format::{format_duration, format_duration_seconds, identity_name, member_name};
-use crate::text::{clients_wait, holders, many};
+use crate::text::{holders, many, waiters};
 
 /// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
 pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> String {
@@ -21,7 +21,7 @@ pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> St
 
     match lock.waiter_count {
         0 => format!("{held}."),
-        count => format!("{held}. {}.", clients_wait(count)),
+        count => format!("{held}. {}.", waiters(lock.kind, count)),
     }
 }
 

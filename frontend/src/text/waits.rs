@@ -38,6 +38,7 @@ pub const PROBLEM_TOO_NEW: &str = "This problem is too new to cause alerts.";
 
 // Recipes.
 pub const DECLARE_THIS_HINT: &str = "The recipe is uncertain, so actions are disabled. Check the completed form and save it to enable them.";
+pub const DEADLOCK_OR_ELECTION: &str = "If one of these elects a leader, there is no deadlock.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";
 pub const NOTE_HELP: &str = "Shown in plans, findings and alerts.";
 pub const DECLARE_BODY: &str = "For recipes that are not listed below. Matches are shown while you type. Nothing changes until you save.";

@@ -374,8 +374,38 @@ impl Revision {
             return all;
         }
 
+        if self.is_election(path, lock) {
+            return all.saturating_sub(self.hidden_standbys(path, lock));
+        }
+
         let analysed = self.wait_analysis().all_waits().waiter_count(path);
         all.saturating_sub(analysed.saturating_sub(self.waits().waiter_count(path)))
+    }
+
+    /// Standbys are not in the wait graph, which counts the hidden waiters of other locks.
+    fn hidden_standbys(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
+        const MAX_STANDBYS: usize = 50_000;
+
+        let directory = self.full().directory(path);
+        let Some(directory) = directory.filter(|_| self.hidden_children(path) > 0) else {
+            return 0;
+        };
+
+        let standbys = lock.rule.waiters(&directory, MAX_STANDBYS).into_iter();
+        saturating_u32(
+            standbys
+                .filter(|standby| !self.shows(&standby.path))
+                .count(),
+        )
+    }
+
+    /// The number of a lock's visible waiters, unless they are the standbys of an election.
+    pub(crate) fn blocked_count(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
+        if self.is_election(path, lock) {
+            0
+        } else {
+            self.waiter_count(path, lock)
+        }
     }
 
     /// The revision in which locks are recognised and actions are planned: this one, unless it is restricted.

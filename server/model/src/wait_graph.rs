@@ -2,7 +2,7 @@
 //!
 //! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
 //! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
-//! for itself is not a deadlock, because it may have several threads.
+//! for itself is not a deadlock, because it may have several threads. The standbys of an election are at work, so elections are left out.
 //!
 //! The time is nearly linear in the number of waiters.
 

@@ -35,7 +35,7 @@ pub struct Lock {
     pub waiters: Vec<Member>,
     /// The number of all holders.
     pub held_by: u32,
-    /// The number of all waiters.
+    /// The number of all waiters, or of the standbys of an election.
     pub waiter_count: u32,
     /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
     pub blocked_total: u32,

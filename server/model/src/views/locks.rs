@@ -130,7 +130,10 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         capacity: lock.capacity,
         held_by: if has_ended { 0 } else { lock.counts.held_by },
         waiter_count,
-        blocked_total: revision.waits().blocked_by_lock(path).max(waiter_count),
+        blocked_total: revision
+            .waits()
+            .blocked_by_lock(path)
+            .max(revision.blocked_count(path, lock)),
         deadlocked: revision.causes().is_deadlocked(path),
         harm_level: revision.causes().level(path),
         held_since: tenure.map(|tenure| tenure.since),

@@ -40,12 +40,12 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     let mut contended: Vec<_> = catalog
         .locks
         .iter()
-        .filter(|(path, lock)| revision.waiter_count(path, lock) > 0)
+        .filter(|(path, lock)| revision.blocked_count(path, lock) > 0)
         .collect();
     contended.sort_by_key(|(path, lock)| {
         (
             Reverse(waits.blocked_by_lock(path)),
-            Reverse(revision.waiter_count(path, lock)),
+            Reverse(revision.blocked_count(path, lock)),
             *path,
         )
     });
@@ -56,7 +56,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     troubled.sort_by_cached_key(|path| Reverse((causes.level(path), waits.blocked_by_lock(path))));
 
     let held = catalog.locks.iter().filter(|(path, lock)| {
-        revision.waiter_count(path, lock) == 0
+        revision.blocked_count(path, lock) == 0
             && lock.counts.held_by > 0
             && lock.kind != LockKind::Group
     });
@@ -88,7 +88,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
 
     let blocked = contended
         .iter()
-        .map(|(path, lock)| revision.waiter_count(path, lock));
+        .map(|(path, lock)| revision.blocked_count(path, lock));
     let query = FindingsQuery {
         code: None,
         limit: MAX_FINDINGS,

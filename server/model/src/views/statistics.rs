@@ -44,12 +44,14 @@ impl Redact for Statistics {
 pub fn statistics(revision: &Revision) -> Statistics {
     let mut locks = BTreeMap::new();
     for (path, lock) in revision.locks() {
-        let state = match (revision.waiter_count(path, lock), lock.counts.held_by) {
+        let state = match (revision.blocked_count(path, lock), lock.counts.held_by) {
             (1.., _) => "contended",
             (0, 1..) => "held",
             (0, 0) => "free",
         };
-        *locks.entry((lock.kind, state)).or_default() += 1;
+        *locks
+            .entry((revision.kind_of(path, lock).0, state))
+            .or_default() += 1;
     }
 
     let contended = || {

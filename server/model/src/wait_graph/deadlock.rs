@@ -301,6 +301,7 @@ fn describe(
         session: input.sessions[step.session].id,
         identity: None,
         holds: input.locks[held].path.clone(),
+        may_be_election: state.may_be_election(&input.locks[held].path),
         waits_for: input.locks[step.lock].path.clone(),
     });
 

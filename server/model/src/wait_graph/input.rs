@@ -92,18 +92,17 @@ impl LockSession {
 pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
 
 impl WaitInput {
-    /// Leaves out the locks and contenders that are not visible.
+    /// Leaves out the locks and contenders that are not visible, and elections, whose standbys are not blocked.
     pub(super) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
         /// Limits the time for a directory with a million contenders.
         const MAX_CONTENDERS: usize = 50_000;
 
         let mut input = Self::default();
-        for (path, lock) in state
-            .catalog
-            .locks
-            .iter()
-            .filter(|(path, lock)| lock.counts.waiter_count > 0 && is_visible(path))
-        {
+        let locks = state.catalog.locks.iter();
+        for (path, lock) in locks.filter(|(_, lock)| lock.counts.waiter_count > 0) {
+            if state.is_election(path, lock) || !is_visible(path) {
+                continue;
+            }
             let Some(directory) = state.directory(path) else {
                 continue;
             };

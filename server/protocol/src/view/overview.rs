@@ -21,7 +21,7 @@ pub struct Overview {
     pub locks: u32,
     /// The number of locks with waiting clients.
     pub contended: u32,
-    /// The number of clients that wait. One that waits for several locks counts once.
+    /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.
     pub waiter_count: u32,
     pub queues: u32,
     /// The number of items in all queues.

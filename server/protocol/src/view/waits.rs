@@ -122,6 +122,8 @@ pub struct DeadlockMember {
     pub identity: Option<String>,
     /// The lock that it holds.
     pub holds: ZnodePath,
+    /// Whether nothing tells that lock from an election. If it is one, the session behind it is a standby, and this is no deadlock.
+    pub may_be_election: bool,
     /// The lock for which it waits.
     pub waits_for: ZnodePath,
 }
