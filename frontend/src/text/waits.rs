@@ -139,6 +139,7 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::HolderWithoutSession => "its session is gone",
         FindingCode::BlockedSemaphore => "does not take its turn",
         FindingCode::TurnedAway => "others give up",
+        FindingCode::LeaderFlapping => "the leader keeps changing",
         FindingCode::LeakedContender => "leaked",
         FindingCode::NeverWakes => "has no watch and will never wake",
         FindingCode::PersistentContender => "persistent: remains when its client dies",

@@ -15,6 +15,7 @@ use crate::catalog::is_left_over;
 use crate::state::ClusterState;
 use crate::wait_graph::WaitAnalysis;
 
+mod leaders;
 mod libraries;
 mod locks;
 mod queues;
@@ -23,7 +24,8 @@ mod watches;
 
 pub(crate) use locks::{changes_hands, contended_locks};
 
-const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 22] = [
+const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
+    leaders::leader_flapping,
     libraries::two_libraries,
     locks::held_long,
     locks::waiting_long,

@@ -22,7 +22,7 @@ mod missing_sessions;
 mod returning_items;
 
 pub(crate) use failed_attempts::FailedAttempts;
-pub(crate) use holds::Tenure;
+pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
@@ -31,6 +31,8 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) usual_holds: UsualHolds,
+    /// By election.
+    pub(crate) short_terms: OrdMap<ZnodePath, ShortTerms>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
     /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
     pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
@@ -284,6 +286,12 @@ impl Observations {
         for (path, attempts) in &self.failed_attempts.clone() {
             if attempts.have_stopped(at) {
                 self.failed_attempts.remove(path);
+            }
+        }
+
+        for (path, terms) in &self.short_terms.clone() {
+            if terms.have_ended(at) {
+                self.short_terms.remove(path);
             }
         }
 

@@ -124,6 +124,7 @@ impl Revision {
         let mut locks = self.catalog.locks.values();
         let depends_on_time = self.queues().next().is_some()
             || !self.observations.failed_attempts.is_empty()
+            || !self.observations.short_terms.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)
             || locks.any(|lock| {
                 lock.counts.waiter_count > 0 || lock.rule == HolderRule::KazooSemaphore

@@ -51,6 +51,8 @@ pub struct Thresholds {
     pub taken: u64,
     /// How many times an item comes back within ten minutes.
     pub returns: u32,
+    /// How many leaders in a row each stay for less than a minute.
+    pub leader_changes: u32,
     /// How long the first waiter of a semaphore gets no lease although it is its turn.
     pub wedged: u64,
     /// The age of an empty directory that is considered left over.
@@ -84,6 +86,7 @@ impl Default for Thresholds {
             queue: 300,
             taken: 300,
             returns: 5,
+            leader_changes: 10,
             wedged: 120,
             left_over: 86_400,
             abandoned: 600,

@@ -122,6 +122,7 @@ pub(super) struct ThresholdsTable {
     queue_s: Option<u64>,
     taken_s: Option<u64>,
     returns: Option<u32>,
+    leader_changes: Option<u32>,
     wedged_s: Option<u64>,
     left_over_s: Option<u64>,
     abandoned_s: Option<u64>,
@@ -132,6 +133,9 @@ impl ThresholdsTable {
         let default = Thresholds::default();
         let returns = self.returns.unwrap_or(default.returns);
         check_range("thresholds.returns", returns, 2..=1_000)?;
+        let leader_changes = self.leader_changes.unwrap_or(default.leader_changes);
+        check_range("thresholds.leader_changes", leader_changes, 2..=1_000)?;
+
         Ok(Thresholds {
             held: self
                 .held_s
@@ -142,6 +146,7 @@ impl ThresholdsTable {
             queue: seconds("queue_s", self.queue_s.unwrap_or(default.queue))?,
             taken: seconds("taken_s", self.taken_s.unwrap_or(default.taken))?,
             returns,
+            leader_changes,
             wedged: seconds("wedged_s", self.wedged_s.unwrap_or(default.wedged))?,
             left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
             abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,

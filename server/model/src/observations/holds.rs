@@ -1,6 +1,7 @@
 //! Follows the first holder of each lock, and learns from each hold that ends.
 
-use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
 
@@ -15,6 +16,27 @@ pub(crate) struct Tenure {
     /// The contenders up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of
     /// them leads briefly, which shows neither a lock nor an unstable election.
     pub(crate) standbys_until: Option<Zxid>,
+}
+
+/// Successive terms of an election, none of which has lasted a minute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ShortTerms {
+    pub(crate) count: u32,
+    /// When the first began.
+    pub(crate) since: Timestamp,
+    /// When the last ended.
+    until: Timestamp,
+}
+
+impl ShortTerms {
+    const MAX_TERM_MS: u64 = 60_000;
+    /// Limits the memory if a program holds an election for each piece of work.
+    const MAX_ELECTIONS: usize = 10_000;
+
+    /// Whether the next term can no longer be short.
+    pub(super) fn have_ended(self, now: Timestamp) -> bool {
+        self.until.millis_until(now) >= Self::MAX_TERM_MS
+    }
 }
 
 impl Observations {
@@ -77,6 +99,7 @@ impl Observations {
         let has_left = znode.is_none_or(|znode| znode.stat().czxid != ended.czxid);
         if ended.seen && change.is_complete && has_left && (is_long || !was_standby) {
             self.usual_holds.add(path, duration_ms, change.at);
+            self.count_term(path, ended, change);
         }
 
         if is_long {
@@ -87,6 +110,30 @@ impl Observations {
         } else {
             ended.standbys_until
         }
+    }
+
+    fn count_term(&mut self, path: &ZnodePath, ended: &Tenure, change: &Change<'_>) {
+        // A system may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
+        let is_election = change.old_catalog.locks.get(path).is_some_and(|lock| {
+            let is_described =
+                lock.recipe.system.is_none() || lock.kind_evidence == KindEvidence::System;
+            lock.kind == LockKind::Election && is_described
+        });
+        if !is_election || ended.since.millis_until(change.at) >= ShortTerms::MAX_TERM_MS {
+            return;
+        }
+
+        let earlier = self.short_terms.get(path);
+        if earlier.is_none() && self.short_terms.len() >= ShortTerms::MAX_ELECTIONS {
+            return;
+        }
+
+        let terms = ShortTerms {
+            count: earlier.map_or(0, |terms| terms.count).saturating_add(1),
+            since: earlier.map_or(ended.since, |terms| terms.since),
+            until: change.at,
+        };
+        self.short_terms.insert(path.clone(), terms);
     }
 }
 

@@ -74,6 +74,12 @@ fact!(
             since: Timestamp,
             cure: Verbatim,
         },
+        /// An election has had many short terms in a row.
+        LeaderFlapping {
+            /// Rounded down to a multiple of the threshold.
+            min_terms: u32,
+            since: Timestamp,
+        },
         /// One `Lock` object of kazoo has created two contenders (kazoo#732).
         LeakedContender {
             session: SessionId,

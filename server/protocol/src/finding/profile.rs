@@ -82,6 +82,7 @@ impl FindingCode {
             Self::HolderWaits =>            (DoubtsHolders,     Reports,  None,             None),
             Self::HolderWithoutSession =>   (ExplainsStall,     Reports,  None,             None),
             Self::InactiveMember =>         (Fault,             Tree,     None,             None),
+            Self::LeaderFlapping =>         (ExplainsStall,     Tree,     None,             None),
             Self::LeakedContender =>        (ExplainsStall,     Tree,     None,             None),
             Self::LeaseEnded =>             (Fault,             Tree,     None,             None),
             Self::LeaseRuns =>              (Fault,             Tree,     None,             None),

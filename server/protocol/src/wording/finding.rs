@@ -28,6 +28,7 @@ impl Wording for FindingFact {
             Self::HolderWaits { holder } => holder_waits(holder),
             Self::HolderWithoutSession { znode, session } => without_session(znode, *session),
             Self::InactiveMember { system, member, since, cure } => system::inactive_member(system, member, *since, cure),
+            Self::LeaderFlapping { min_terms, since } => leader_flapping(*min_terms, *since),
             Self::LeakedContender { session, first, second, is_holding } => leaked_contender(*session, first, second, *is_holding),
             Self::LeaseEnded { end } => lease_ended(end),
             Self::LeaseRuns { end } => lease_runs(end),
@@ -84,6 +85,7 @@ impl FindingCode {
             Self::HolderWaits => ("misdetected lock", "misdetected locks"),
             Self::HolderWithoutSession => ("holder without a session", "holders without a session"),
             Self::InactiveMember => ("inactive member", "inactive members"),
+            Self::LeaderFlapping => ("unstable leader", "unstable leaders"),
             Self::LeakedContender => ("leaked contender", "leaked contenders"),
             Self::LeaseEnded => ("ended lease", "ended leases"),
             Self::LeaseRuns => ("valid lease", "valid leases"),
@@ -271,6 +273,13 @@ fn holder_disconnected(holder: &Client, expires: Option<Timestamp>) -> String {
         "{} holds this lock and has no connection to any server. Unless its client reconnects, its session ends {end}, and the \
          next client gets the lock. Waiting is safer than releasing.",
         holder.label()
+    )
+}
+
+fn leader_flapping(min_terms: u32, since: Timestamp) -> String {
+    format!(
+        "The leader has changed at least {min_terms} times since {since:#}, and none has led for a minute. Read the logs of the \
+         candidates: they may fail when they take over, or lose their sessions. If they take turns on purpose, mark this as a mutex."
     )
 }
 

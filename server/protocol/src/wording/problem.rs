@@ -115,6 +115,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::HolderWaits { holder } => format!("{} looked like the holder, but waited for another client.", holder.label()),
         Fact::HolderWithoutSession { znode, session } => format!("{} outlived its session {session}.", znode.name()),
         Fact::InactiveMember { system, member, .. } => format!("{} was registered with {}, but not running.", member.name(), system.text()),
+        Fact::LeaderFlapping { min_terms, .. } => format!("The leader changed at least {min_terms} times in a row, each time within a minute."),
         Fact::LeakedContender { session, .. } => format!("The client of session {session} created two znodes for one lock object."),
         Fact::LeaseEnded { end } | Fact::LeaseRuns { end } => format!("The lease was valid until {}.", end.text()),
         Fact::LeftOverDirectories { count, .. } => format!("This directory contained {count} empty directories of unused locks."),

@@ -85,6 +85,10 @@ fn holders() -> Vec<FindingFact> {
         FindingFact::HeldLongOrElection {
             hold: hold(true, 720, None, 1),
         },
+        FindingFact::LeaderFlapping {
+            min_terms: 20,
+            since: SINCE,
+        },
         disconnected(Some(SINCE)),
         disconnected(None),
         FindingFact::HolderWaits { holder: client() },
