@@ -172,6 +172,7 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::EnsembleDown => "ZooKeeper is unavailable",
         FindingCode::FollowerLags => "Follower lags",
         FindingCode::MixedVersions => "Versions differ",
+        FindingCode::PublishedLeaderDiffers => "another session leads",
         FindingCode::QuorumAtRisk => "Quorum at risk",
         FindingCode::QuotaNearlyFull => "Quota nearly full",
         FindingCode::RequestsPileUp => "Requests pile up",

@@ -10,7 +10,7 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom};
+use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, SymptomKind};
 use crate::state::Thresholds;
 use crate::tree::{Difference, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
@@ -45,8 +45,15 @@ pub(crate) struct Observations {
     /// By queue, with the time when each was first seen.
     pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedClaim, Timestamp)>>>,
     pub(crate) returning_items: OrdMap<ZnodePath, ReturningItems>,
-    /// The faults of systems at the last tick, with the time when each was first seen.
-    pub(crate) symptoms: Arc<Vec<(Symptom, Timestamp)>>,
+    /// The faults of systems at the last tick.
+    pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct ObservedSymptom {
+    pub(crate) symptom: Symptom,
+    pub(crate) first_seen: Timestamp,
+    pub(crate) last_seen: Timestamp,
 }
 
 /// The first waiter of a semaphore, while it should get a lease within milliseconds.
@@ -268,17 +275,39 @@ impl Observations {
     }
 
     pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, at: Timestamp) {
+        /// Two leaders keep replacing each other's znodes, so a tick may find none of the wrong one.
+        const OTHER_LEADER_PAUSE_MS: u64 = 10_000;
+
         let before = Arc::clone(&self.symptoms);
-        let known: BTreeMap<_, _> = before
+        let mut known: BTreeMap<_, _> = before
             .iter()
-            .map(|(symptom, since)| ((&symptom.about, &symptom.kind), *since))
+            .map(|observed| {
+                (
+                    (
+                        observed.symptom.about.clone(),
+                        observed.symptom.kind.clone(),
+                    ),
+                    observed,
+                )
+            })
             .collect();
 
-        let with_time = |symptom: Symptom| {
-            let since = known.get(&(&symptom.about, &symptom.kind)).copied();
-            (symptom, since.unwrap_or(at))
+        let observe = |symptom: Symptom| {
+            let earlier = known.remove(&(symptom.about.clone(), symptom.kind.clone()));
+            ObservedSymptom {
+                symptom,
+                first_seen: earlier.map_or(at, |earlier| earlier.first_seen),
+                last_seen: at,
+            }
         };
-        self.symptoms = Arc::new(symptoms.into_iter().map(with_time).collect());
+        let mut observed: Vec<ObservedSymptom> = symptoms.into_iter().map(observe).collect();
+
+        let paused = known.into_values().filter(|earlier| {
+            matches!(earlier.symptom.kind, SymptomKind::OtherLeader { .. })
+                && earlier.last_seen.millis_until(at) < OTHER_LEADER_PAUSE_MS
+        });
+        observed.extend(paused.cloned());
+        self.symptoms = Arc::new(observed);
     }
 
     /// Called once a second.

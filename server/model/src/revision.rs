@@ -113,11 +113,7 @@ impl Revision {
             return None;
         }
 
-        let symptoms = symptoms(
-            &self.tree,
-            &self.catalog.systems,
-            &self.catalog.member_indexes,
-        );
+        let symptoms = symptoms(&self.tree, &self.catalog);
         let has_symptoms = !symptoms.is_empty() || !self.observations.symptoms.is_empty();
 
         // The leases of a semaphore may be persistent, which matters once they are old.

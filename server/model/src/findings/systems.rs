@@ -1,14 +1,17 @@
-//! Faults of systems that have lasted: no leader, a blocked queue, and registrations without a session.
+//! Faults of systems that have lasted: no leader or the wrong one, a blocked queue, and registrations without a session.
 
-use zooscope_protocol::fact::{Excerpt, Verbatim};
+use zooscope_protocol::fact::{Client, Excerpt, Verbatim};
+use zooscope_protocol::finding::OwnedZnode;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
+use crate::observations::ObservedSymptom;
 use crate::recipes::{Symptom, SymptomKind};
 use crate::state::ClusterState;
 
 pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (symptom, first_seen) in state.observations.symptoms.iter() {
-        let Some(severity) = severity(state, &symptom.kind, *first_seen) else {
+    for observed in state.observations.symptoms.iter() {
+        let symptom = &observed.symptom;
+        let Some(severity) = severity(state, observed) else {
             continue;
         };
 
@@ -23,7 +26,7 @@ pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
 
         let evidence = vec![symptom.evidence.clone()];
         found.push(Finding::new(
-            fact(symptom, *first_seen),
+            fact(state, symptom, observed.first_seen),
             severity,
             scope,
             evidence,
@@ -32,10 +35,15 @@ pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// `None` while the symptom may still be normal.
-fn severity(state: &ClusterState, kind: &SymptomKind, first_seen: Timestamp) -> Option<Severity> {
+fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity> {
     let thresholds = &state.thresholds;
-    let seconds = state.seconds_since(first_seen);
-    match *kind {
+    let seconds = observed.first_seen.millis_until(observed.last_seen) / 1_000;
+
+    match observed.symptom.kind {
+        // In a failover the old leader's znodes may stay for a moment.
+        SymptomKind::OtherLeader { .. } => {
+            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
+        }
         SymptomKind::NoLeader { grace_seconds, .. } => {
             let severity = thresholds.waiting.severity(seconds);
             severity.filter(|severity| *severity > Severity::Info && seconds >= grace_seconds)
@@ -49,7 +57,7 @@ fn severity(state: &ClusterState, kind: &SymptomKind, first_seen: Timestamp) -> 
     }
 }
 
-fn fact(symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
+fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
     let system = Verbatim::new(symptom.system);
     let cure = Verbatim::new(symptom.cure);
     let evidence = (&symptom.evidence).into();
@@ -62,6 +70,22 @@ fn fact(symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
             since: first_seen,
             cure,
         },
+        SymptomKind::OtherLeader { role, session } => {
+            let tenure = state.observations.tenures.get(&symptom.about);
+            let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
+
+            FindingFact::PublishedLeaderDiffers {
+                system,
+                role: Verbatim::new(*role),
+                published: OwnedZnode {
+                    znode: evidence,
+                    session: *session,
+                },
+                first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
+                since: first_seen,
+                cure,
+            }
+        }
         SymptomKind::BlockedQueue {
             host,
             since,

@@ -84,6 +84,7 @@ pub(crate) struct System {
     /// Its locks and queues with their directories, in the order in which they are tried.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     pub(super) leaderships: &'static [Leadership],
+    publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
     /// Further checks. They run once a second for each root.
@@ -123,6 +124,16 @@ pub(super) struct Leadership {
     cure: &'static str,
 }
 
+/// An election whose winner publishes itself in other ephemeral znodes. Clients follow these, not the order of the candidates.
+struct Publication {
+    role: &'static str,
+    election: &'static str,
+    /// `$1` and `$2` are the names at the wildcards of `election`.
+    published: &'static str,
+    /// The consequence if another session owns them than the first candidate, and what to do, as sentences.
+    cure: &'static str,
+}
+
 impl System {
     const DEFAULT: Self = Self {
         name: "",
@@ -134,6 +145,7 @@ impl System {
         cure: "",
         recipes: &[],
         leaderships: &[],
+        publications: &[],
         registries: &[],
         checks: &[],
     };

@@ -162,6 +162,18 @@ fact!(
             znode: FactPath,
             watched: FactPath,
         },
+        /// The session that has published itself as the leader of a system is not the first candidate of the election.
+        PublishedLeaderDiffers {
+            system: Verbatim,
+            /// The system's name for its leader.
+            role: Verbatim,
+            published: OwnedZnode,
+            /// `null` if the election has no candidate.
+            first_candidate: Option<Client>,
+            /// When the console first saw it.
+            since: Timestamp,
+            cure: Verbatim,
+        },
         /// A voting server is out, and the loss of one more ends the quorum.
         QuorumAtRisk { available: u32, voters: u32 },
         /// A subtree uses at least 90 % of its quota.

@@ -98,6 +98,7 @@ impl FindingCode {
             Self::PoisonLoop =>             (ExplainsStall,     Tree,     Some(DeadLetter), None),
             Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,     Some(Release),    None),
             Self::PredecessorGone =>        (ExplainsStall,     Reports,  None,             None),
+            Self::PublishedLeaderDiffers => (DoubtsHolders,     Tree,     None,             None),
             Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble, None,             None),
             Self::QuotaNearlyFull =>        (Fault,             Ensemble, None,             None),
             Self::RequestsPileUp =>         (Fault,             Ensemble, None,             None),

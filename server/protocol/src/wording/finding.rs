@@ -44,6 +44,7 @@ impl Wording for FindingFact {
             Self::PoisonLoop { item, min_retries, since, evidence } => poison_loop(item, *min_retries, *since, *evidence),
             Self::PossiblyAbandoned { lease, holder_name, since } => possibly_abandoned(lease, holder_name.as_ref(), *since),
             Self::PredecessorGone { waiter, znode, watched } => predecessor_gone(waiter, znode, watched),
+            Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, cure } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, cure),
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
             Self::RequestsPileUp { server, since, at_least } => ensemble::requests_pile_up(server, *since, *at_least),
@@ -112,6 +113,10 @@ impl FindingCode {
             Self::PredecessorGone => (
                 "waiter whose predecessor is gone",
                 "waiters whose predecessor is gone",
+            ),
+            Self::PublishedLeaderDiffers => (
+                "leader that is not the first candidate",
+                "leaders that are not the first candidate",
             ),
             Self::QuorumAtRisk => ("quorum at risk", "quorums at risk"),
             Self::QuotaNearlyFull => ("nearly full quota", "nearly full quotas"),

@@ -130,6 +130,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::PoisonLoop { min_retries, .. } => format!("An item was retried at least {min_retries} times."),
         Fact::PossiblyAbandoned { lease, .. } => format!("The persistent lease {} looked abandoned.", lease.name()),
         Fact::PredecessorGone { waiter, watched, .. } => format!("{} watched {}, which no longer existed.", waiter.label(), watched.name()),
+        Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("Session {} acted as the {} of {}, but was not the first candidate.", published.session, role.text(), system.text()),
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers were available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),
         Fact::RequestsPileUp { server, at_least, .. } => format!("{} had at least {at_least} unanswered requests.", server.text()),

@@ -1,7 +1,8 @@
 //! The sentences of findings about systems. The cure comes from the description of the system.
 
 use crate::Timestamp;
-use crate::fact::{Excerpt, FactPath, Verbatim};
+use crate::fact::{Client, Excerpt, FactPath, Verbatim};
+use crate::finding::OwnedZnode;
 
 pub(super) fn no_leader(
     system: &Verbatim,
@@ -15,6 +16,32 @@ pub(super) fn no_leader(
         system.text(),
         role.text(),
         member.name(),
+        cure.text()
+    )
+}
+
+pub(super) fn published_leader_differs(
+    system: &Verbatim,
+    role: &Verbatim,
+    published: &OwnedZnode,
+    first_candidate: Option<&Client>,
+    since: Timestamp,
+    cure: &Verbatim,
+) -> String {
+    let election = match first_candidate {
+        Some(candidate) => format!(
+            "the first candidate is {}",
+            candidate.label_in_sentence(&[])
+        ),
+        None => "the election has no candidate".to_owned(),
+    };
+
+    format!(
+        "Session {} has published itself as the {} of {} in {}, but {election}, since at least {since:#}. {}",
+        published.session,
+        role.text(),
+        system.text(),
+        published.znode.text(),
         cure.text()
     )
 }

@@ -1,6 +1,6 @@
 //! Apache Flink with high availability. The root is the directory of one cluster.
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Evidence, Leadership, Mark, Publication, System};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
@@ -44,7 +44,23 @@ pub(super) const SYSTEM: System = System {
         cure: "The first candidate has not published its address, so TaskManagers cannot find it. Read its log, and restart it.",
         ..Leadership::DEFAULT
     }],
+    publications: &[
+        PUBLISHED_ADDRESS,
+        Publication {
+            election: "leader/*/latch",
+            published: "leader/$1/connection_info",
+            ..PUBLISHED_ADDRESS
+        },
+    ],
     ..System::DEFAULT
+};
+
+/// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept replacing each other's address.
+const PUBLISHED_ADDRESS: Publication = Publication {
+    role: "JobManager",
+    election: "leader/latch",
+    published: "leader/*/connection_info",
+    cure: "Two JobManagers may lead at the same time. Restart the one that is not the first candidate.",
 };
 
 /// `ZooKeeperLeaderElectionDriver`, 1.5 to 1.17: a Curator `LeaderLatch` at `<root>/<cluster>/…/latch` or, before 1.15, below `leaderlatch`. The

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::QueueKind;
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Evidence, Leadership, Mark, Publication, System};
 use crate::members::{Directory, MemberKind};
 use crate::recipes::{QueueLayout, Recipe, Structure};
 
@@ -58,6 +58,21 @@ pub(super) const SYSTEM: System = System {
             // The default of `leaderVoteWait`.
             grace_seconds: 180,
             ..Leadership::DEFAULT
+        },
+    ],
+    // Observed with 9.10.1, after the leader's candidate was deleted.
+    publications: &[
+        Publication {
+            role: "overseer",
+            election: "overseer_elect/election",
+            published: "overseer_elect/leader",
+            cure: "The old overseer keeps working, and the first candidate cannot take over. Restart the node of the old overseer.",
+        },
+        Publication {
+            role: "shard leader",
+            election: "collections/*/leader_elect/*/election",
+            published: "collections/$1/leaders/$2/leader",
+            cure: "The shard may refuse updates. Restart the node of the old leader; a restart of the first candidate does not help.",
         },
     ],
     registries: &["live_nodes"],

@@ -1,8 +1,9 @@
 //! Faults of systems as one tree shows them. A symptom becomes a finding when it lasts.
 
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
-use super::{Leadership, System, SystemRoots, pattern};
+use super::{Leadership, Publication, System, pattern};
+use crate::catalog::Catalog;
 use crate::members::{MemberIndexes, MemberKind};
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
@@ -26,6 +27,11 @@ pub(crate) enum SymptomKind {
         role: &'static str,
         grace_seconds: u64,
     },
+    /// The evidence is a znode in which this session has published itself as the leader, although it is not the first candidate.
+    OtherLeader {
+        role: &'static str,
+        session: SessionId,
+    },
     /// The evidence is the first item that the host has not finished.
     BlockedQueue {
         host: String,
@@ -47,10 +53,10 @@ pub(super) struct SystemRoot<'a> {
 }
 
 /// Linear in the number of roots and of their elections.
-pub(crate) fn symptoms(tree: &Tree, roots: &SystemRoots, indexes: &MemberIndexes) -> Vec<Symptom> {
+pub(crate) fn symptoms(tree: &Tree, catalog: &Catalog) -> Vec<Symptom> {
     let top = ZnodePath::root();
     let mut found = Vec::new();
-    for (path, system) in roots.within(&top) {
+    for (path, system) in catalog.systems.within(&top) {
         let Some(znode) = tree.get(path) else {
             continue;
         };
@@ -63,8 +69,11 @@ pub(crate) fn symptoms(tree: &Tree, roots: &SystemRoots, indexes: &MemberIndexes
         for leadership in system.leaderships {
             root.missing_leaders(leadership, &mut found);
         }
+        for publication in system.publications {
+            root.other_leaders(publication, tree, catalog, &mut found);
+        }
         for registry in system.registries {
-            root.persistent_members(registry, indexes, &mut found);
+            root.persistent_members(registry, &catalog.member_indexes, &mut found);
         }
         for check in system.checks {
             check(&root, &mut found);
@@ -119,6 +128,42 @@ impl<'a> SystemRoot<'a> {
                     grace_seconds,
                 };
                 found.push(self.symptom(group.clone(), member, kind, cure));
+            }
+        }
+    }
+
+    fn other_leaders(
+        &self,
+        publication: &Publication,
+        tree: &Tree,
+        catalog: &Catalog,
+        found: &mut Vec<Symptom>,
+    ) {
+        let &Publication { role, cure, .. } = publication;
+
+        for (election, znode) in self.find(publication.election) {
+            let lock = catalog
+                .locks
+                .get(&election)
+                .zip(catalog.directory(tree, &election));
+            let first = lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop());
+            let first_session = first.and_then(|first| first.session);
+            if first_session.is_none() && (znode.child_count() > 0 || !znode.readable()) {
+                continue;
+            }
+
+            let pattern = self.fill_in(publication.published, publication.election, &election);
+            let other = self
+                .find(&pattern)
+                .into_iter()
+                .find_map(|(path, published)| {
+                    let session = published.stat().owner()?;
+                    (Some(session) != first_session).then_some((path, session))
+                });
+
+            if let Some((published, session)) = other {
+                let kind = SymptomKind::OtherLeader { role, session };
+                found.push(self.symptom(election, published, kind, cure));
             }
         }
     }

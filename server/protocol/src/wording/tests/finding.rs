@@ -75,6 +75,17 @@ fn holders() -> Vec<FindingFact> {
         second: client(),
         exclusion,
     };
+    let published = |first_candidate| FindingFact::PublishedLeaderDiffers {
+        system: Verbatim::new("Solr"),
+        role: Verbatim::new("overseer"),
+        published: OwnedZnode {
+            znode: path("overseer_elect/leader"),
+            session: OTHER_SESSION,
+        },
+        first_candidate,
+        since: SINCE,
+        cure: Verbatim::new("Restart its node."),
+    };
     let end = || Excerpt::new(&znode("nightly/lease_holder"), DATA_TIME);
 
     vec![
@@ -89,6 +100,8 @@ fn holders() -> Vec<FindingFact> {
             min_terms: 20,
             since: SINCE,
         },
+        published(Some(client())),
+        published(None),
         disconnected(Some(SINCE)),
         disconnected(None),
         FindingFact::HolderWaits { holder: client() },
