@@ -68,6 +68,7 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     let fact = FindingFact::SequenceEnd {
         next,
         last: SEQUENCE_END,
+        holder_count: 0,
     };
     let scope = FindingScope::Directory(path.clone());
     Some(Finding::new(fact, severity, scope, vec![path.clone()]))

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 
-use zooscope_protocol::{Finding, FindingScope, Rollback, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingScope, LockKind, Rollback, Severity, Timestamp, ZnodePath,
+};
 
 use crate::catalog::is_left_over;
 use crate::state::ClusterState;
@@ -139,6 +141,22 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
         let full_in = queues::time_until_full(state, path);
         finding.statement = FindingFact::ListSize { percent, full_in }.into();
     }
+
+    if let Some(&FindingFact::SequenceEnd { next, last, .. }) = finding.statement.fact()
+        && let Some(lock) = state.lock(path)
+        && matches!(lock.kind, LockKind::Mutex | LockKind::Election)
+        && next == last
+        && lock.counts.held_by > 1
+    {
+        let holder_count = lock.counts.held_by;
+        finding.statement = FindingFact::SequenceEnd {
+            next,
+            last,
+            holder_count,
+        }
+        .into();
+    }
+
     finding
 }
 

@@ -237,6 +237,11 @@ impl HolderRule {
     fn contenders<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Contenders + 'a>> {
         let ordered = |kind, max_holders| OrderedLock::new(directory, kind, max_holders);
         Some(match *self {
+            Self::First { members, .. } | Self::ReadWrite { members, .. }
+                if all_hold_at_last_number(directory, members) =>
+            {
+                Box::new(ordered(members, usize::MAX))
+            }
             Self::First { members, mode } => Box::new(OrderedLock {
                 mode: Some(mode),
                 ..ordered(members, 1)
@@ -287,6 +292,15 @@ impl HolderRule {
             }
         })
     }
+}
+
+/// Whether all contenders have the last sequence number, at which ZooKeeper's counter stays. A contender of kazoo 2.11 or go-zookeeper
+/// 1.0.4 waits only for a lower number, so each of them then holds.
+fn all_hold_at_last_number(directory: &Directory<'_>, members: MemberKind) -> bool {
+    let first = || directory.members(members)?.first();
+
+    matches!(members, MemberKind::KazooLock | MemberKind::GoLock)
+        && first().is_some_and(|first| first.sequence == i32::MAX)
 }
 
 /// A lock that consists of one znode.

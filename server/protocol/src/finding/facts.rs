@@ -198,7 +198,12 @@ fact!(
             predecessor: Option<OwnedZnode>,
         },
         /// The sequence numbers of a directory are nearly or completely used up.
-        SequenceEnd { next: u32, last: u32 },
+        SequenceEnd {
+            next: u32,
+            last: u32,
+            /// How many contenders hold the lock there at once because of it. 0 if at most one does.
+            holder_count: u32,
+        },
         /// A server does not answer, or is outside the quorum.
         ServerUnavailable {
             server: Verbatim,

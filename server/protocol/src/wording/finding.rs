@@ -49,7 +49,7 @@ impl Wording for FindingFact {
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
             Self::RequestsPileUp { server, since, at_least } => ensemble::requests_pile_up(server, *since, *at_least),
             Self::SelfWait { session, waiter, predecessor } => self_wait(*session, waiter, predecessor.as_ref()),
-            Self::SequenceEnd { next, last } => sequence_end(*next, *last),
+            Self::SequenceEnd { next, last, holder_count } => sequence_end(*next, *last, *holder_count),
             Self::ServerUnavailable { server, since, is_running } => ensemble::server_unavailable(server, *since, *is_running),
             Self::StuckHead { item, since, protection } => stuck_head(item, *since, protection.as_ref()),
             Self::TakenIdle { claim } => taken_item(claim, "is not finished"),
@@ -659,16 +659,23 @@ fn list_size(percent: u32, full_in: Option<Period>) -> String {
     )
 }
 
-fn sequence_end(next: u32, last: u32) -> String {
-    let problem = if next < last {
-        format!("The next child here gets the number {next}. The last number is {last}; after that")
+fn sequence_end(next: u32, last: u32, holder_count: u32) -> String {
+    const EFFECT: &str = "Clients that use one name then fail to create their znode, and all clients of a kazoo lock hold it at once.";
+
+    let problem = if holder_count > 0 {
+        format!(
+            "{holder_count} clients hold this lock at the same time. Its sequence numbers are used up, so all have the number {last}, \
+             and none waits for another."
+        )
+    } else if next < last {
+        format!(
+            "The next child here gets the number {next}. At {last} the numbers stop growing. {EFFECT}"
+        )
     } else {
-        format!("The sequence numbers of this directory are used up. They stay at {last}, so")
+        format!("The sequence numbers of this directory are used up, and stay at {last}. {EFFECT}")
     };
 
-    format!(
-        "{problem} every creation of a numbered child fails. Delete and recreate this directory while nobody uses it."
-    )
+    format!("{problem} Delete and recreate this directory while nobody uses it.")
 }
 
 fn zxid_went_back(at: Timestamp, from: Zxid, to: Zxid) -> String {

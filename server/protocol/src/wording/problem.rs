@@ -135,7 +135,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),
         Fact::RequestsPileUp { server, at_least, .. } => format!("{} had at least {at_least} unanswered requests.", server.text()),
         Fact::SelfWait { session, .. } => format!("Session {session} held this lock and also waited for it."),
-        Fact::SequenceEnd { next, last } => format!("The sequence numbers of this directory reached {next} of {last}."),
+        Fact::SequenceEnd { next, last, .. } => format!("The sequence numbers of this directory reached {next} of {last}."),
         Fact::ServerUnavailable { server, is_running: true, .. } => format!("{} was outside the quorum.", server.text()),
         Fact::ServerUnavailable { server, .. } => format!("{} did not answer.", server.text()),
         Fact::StuckHead { item, .. } => format!("{} stayed first in this queue while later items left.", item.name()),

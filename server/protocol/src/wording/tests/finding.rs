@@ -327,9 +327,10 @@ fn foreign_children() -> Vec<FindingFact> {
 
 fn directories() -> Vec<FindingFact> {
     let list_size = |percent, full_in| FindingFact::ListSize { percent, full_in };
-    let sequence_end = |next| FindingFact::SequenceEnd {
+    let sequence_end = |next, holder_count| FindingFact::SequenceEnd {
         next,
         last: 2_147_483_647,
+        holder_count,
     };
 
     vec![
@@ -337,8 +338,9 @@ fn directories() -> Vec<FindingFact> {
         list_size(80, Some(Period::Day)),
         list_size(90, Some(Period::Hour)),
         list_size(100, None),
-        sequence_end(2_000_000_001),
-        sequence_end(2_147_483_647),
+        sequence_end(2_000_000_001, 0),
+        sequence_end(2_147_483_647, 0),
+        sequence_end(2_147_483_647, 3),
         FindingFact::LeftOverDirectories {
             count: 55,
             example: path("locks/order-17"),
