@@ -19,7 +19,7 @@ use zooscope_protocol::history::{
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlan, OperationPlanBody, PlanRequest,
 };
-use zooscope_protocol::problem::ProblemDetail;
+use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath, Zxid};
@@ -375,6 +375,13 @@ pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Resul
     )
     .await
     .map(drop)
+}
+
+/// Ends the note about the released holders of a lock.
+pub(crate) async fn dismiss_problem(cluster: &str, path: ZnodePath) -> Result<()> {
+    let body = to_json(&DismissRequest { path })?;
+    let url = format!("{}/problems/dismiss", cluster_url(cluster));
+    send("POST", &url, Some(&body)).await.map(drop)
 }
 
 pub(crate) async fn plan(cluster: &str, request: &PlanRequest) -> Result<OperationPlanBody> {

@@ -212,6 +212,11 @@ impl MirroredCluster {
         self.unredacted.ensemble().version()
     }
 
+    /// Stops reporting the released holders of a lock.
+    pub fn dismiss_released_holders(&self, lock: &ZnodePath) {
+        self.unredacted.mirror().dismiss_released_holders(lock);
+    }
+
     /// Adds an action to the list of events.
     pub fn record_action(&self, path: ZnodePath, note: EventNote) {
         self.unredacted.mirror().journal().record(Some(path), note);

@@ -283,6 +283,12 @@ fn history_routes() -> Routes {
         )
         .returns::<ProblemDetail>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/markdown"])
+        .post(
+            "/clusters/{cluster}/problems/dismiss",
+            problems::dismiss,
+            "Dismiss the note about a released holder",
+        )
+        .returns_media(StatusCode::NO_CONTENT, &[])
         .get(
             "/clusters/{cluster}/incidents",
             incidents::list,

@@ -115,6 +115,11 @@ async fn long_wait_is_alerted_once_and_resolved() {
     let holder = console.wait_for_holder("/locks/pay").await;
     console.execute_action(&release_action(&holder)).await;
 
+    // The note about the old holder would be an incident of its own.
+    let note = json!({"path": "/locks/pay"});
+    let dismissed = console.post("/clusters/test/problems/dismiss", &note).await;
+    assert_eq!(dismissed.status, 204);
+
     let resolved = receiver.wait_for_messages(2, INCIDENT_TIMEOUT).await;
     assert_eq!(
         resolved.len(),
@@ -142,7 +147,10 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
         .iter()
         .filter_map(|action| action.note.as_ref().map(ToString::to_string))
         .collect();
-    assert_eq!(notes, ["Force-released by local user: requested by a test"]);
+    assert_eq!(
+        notes[0],
+        "Force-released by local user: requested by a test"
+    );
 
     let problems: ProblemList = console.get_json("/clusters/test/problems").await;
     let problem = &problems.items[0];

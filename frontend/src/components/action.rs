@@ -407,6 +407,7 @@ pub(crate) fn cure_button(
                 force: false,
             })
         }),
+        CureKind::Dismiss => return None,
     };
 
     let target = move || problem.read().as_ref()?.cure.as_ref()?.target.clone();

@@ -324,13 +324,37 @@ pub(super) fn cure(problem: ProblemMemo) -> AnyView {
 
     let action = dynamic(move || {
         let (kind, path) = cure.get()?;
-        untrack(|| cure_button(kind, path, problem))
+        untrack(|| match kind {
+            CureKind::Dismiss => Some(dismiss_button(path)),
+            _ => cure_button(kind, path, problem),
+        })
     });
     let marks = dynamic(move || {
         let (locks, is_deadlock) = marks.get()?;
         Some(untrack(|| election_buttons(&locks, is_deadlock)))
     });
     (action, marks).into_any()
+}
+
+fn dismiss_button(lock: ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let permissions = expect_context::<Permissions>();
+    let path = lock.to_string();
+
+    let dismiss = move || {
+        let cluster = untrack(|| router.cluster());
+        let lock = lock.clone();
+
+        toasts.run(async move {
+            api::dismiss_problem(&cluster, lock).await?;
+            toasts.show_success("Dismissed the note.");
+            Ok(())
+        });
+    };
+
+    let disabled_reason = move || permissions.disabled_reason(&path, Permission::Mute);
+    guarded_button("problem-dismiss", "Dismiss", disabled_reason, dismiss)
 }
 
 /// The cure for the problem of a queue, for the page of that queue.

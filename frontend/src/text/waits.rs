@@ -175,6 +175,7 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::PublishedLeaderDiffers => "another session leads",
         FindingCode::QuorumAtRisk => "Quorum at risk",
         FindingCode::QuotaNearlyFull => "Quota nearly full",
+        FindingCode::ReleasedHolderAlive => "released, but may be at work",
         FindingCode::RequestsPileUp => "Requests pile up",
         FindingCode::ServerUnavailable => "Server unavailable",
     }

@@ -11,6 +11,7 @@ pub(crate) mod marks;
 mod periods;
 mod queues;
 mod reader;
+pub(crate) mod released_holders;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;

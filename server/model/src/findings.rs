@@ -28,6 +28,7 @@ pub(crate) use locks::{changes_hands, contended_locks};
 
 const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
     leaders::leader_flapping,
+    leaders::released_holder_alive,
     libraries::two_libraries,
     locks::held_long,
     locks::waiting_long,

@@ -12,6 +12,7 @@ mod observations;
 mod plan;
 mod queue_items;
 mod recipes;
+mod released_holders;
 mod revision;
 mod search;
 mod session_report;
@@ -32,6 +33,7 @@ pub use plan::{
     recipe_directory, system_warning, target, unchecked_locks,
 };
 pub use recipes::{RecipeAction, Software, built_in_recipes, known_software};
+pub use released_holders::ReleasedHolder;
 pub use revision::{
     LockRecipe, MissedContenders, MissedCount, RecordedChanges, RecordedMoment, RecordedZnode,
     Revision, ZnodeChange,

@@ -19,6 +19,7 @@ use crate::lock_candidates::new_evidence;
 use crate::members::Declarations;
 use crate::observations::Change;
 use crate::recipes::{DetectedLock, symptoms};
+use crate::released_holders::ReleasedHolder;
 use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
@@ -158,6 +159,10 @@ impl Revision {
             *missing = Arc::new(missing.with_report(&report, &self.catalog, at));
         }
 
+        let released = self.released_holders.iter();
+        let released = released.filter_map(|holder| holder.with_report(&report));
+        next.state.released_holders = Arc::new(released.collect());
+
         next.state.session_report = report;
         next
     }
@@ -179,6 +184,15 @@ impl Revision {
         let mut next = self.successor(at);
         next.state.observations.usual_holds = holds;
         next.wait_analysis.take();
+        next
+    }
+
+    /// The next revision, with other released holders, the oldest first. It keeps the newest 1,000.
+    pub fn with_released_holders(&self, mut holders: Vec<ReleasedHolder>, at: Timestamp) -> Self {
+        holders.drain(..holders.len().saturating_sub(ReleasedHolder::MAX_KEPT));
+
+        let mut next = self.successor(at);
+        next.state.released_holders = Arc::new(holders);
         next
     }
 

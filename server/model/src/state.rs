@@ -17,6 +17,7 @@ use crate::members::{Declarations, Directory};
 use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
+use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::tree::Tree;
 use crate::usual_holds::UsualHolds;
@@ -34,6 +35,8 @@ pub struct ClusterState {
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
+    /// Those whose sessions may still exist, the oldest first. Empty in a recorded revision.
+    pub released_holders: Arc<Vec<ReleasedHolder>>,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
 }

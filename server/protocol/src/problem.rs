@@ -146,11 +146,11 @@ pub struct Cure {
     pub kind: CureKind,
     /// The lock or queue.
     pub path: ZnodePath,
-    /// The holder, the blocking znode or the item.
+    /// The holder, the blocking znode or the item. `None` for `dismiss`.
     pub target: Option<Target>,
 }
 
-/// The `type` of an action.
+/// The `type` of an action, or `dismiss`: see [`DismissRequest`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -159,6 +159,16 @@ pub enum CureKind {
     Cure,
     DeadLetter,
     GiveBack,
+    Dismiss,
+}
+
+/// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all released holders of a lock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DismissRequest {
+    /// The lock.
+    pub path: ZnodePath,
 }
 
 /// Whether a problem exists at the moment.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
-use zooscope_model::{Revision, is_item_free, plan_following};
+use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{
@@ -189,6 +189,7 @@ impl Execution {
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
 
+        let before = context.mirror.current();
         let mut verdict = self.commit_when_free(context).await;
         if let Ok(commit) = &mut verdict {
             commit.gone = wait_for_revoke(context, &self.plan).await;
@@ -202,6 +203,11 @@ impl Execution {
                 Ok(resolved) => verdict = resolved,
                 Err(_) => action.resolve_later(app, cluster),
             }
+        }
+
+        if verdict.is_ok() {
+            let released = ReleasedHolder::of_plan(&before, &self.plan, clock::now());
+            context.mirror.add_released_holders(&released);
         }
 
         record_verdict(app, cluster, &self.entry, Some(&self.plan), &verdict).await;

@@ -1,18 +1,22 @@
 //! The list of problems, and one problem with its incidents.
 
 use axum::Json;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::problem::{ProblemDetail, ProblemKey, ProblemList};
+use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::problem::{
+    Cause, CausesQuery, CureKind, DismissRequest, ProblemDetail, ProblemKey, ProblemList,
+};
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{FindingCode, Severity, Timestamp};
 
-use super::extractors::{Query, accepts, parse_limit, parse_path};
+use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use super::incidents::with_actions;
 use super::{Problem, report};
+use crate::access::Permission;
 use crate::app::{ClusterContext, VisibleCluster};
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -75,4 +79,43 @@ pub(super) async fn get(
         incidents: with_actions(&context, history.records).await,
     };
     Ok(Json(detail).into_response())
+}
+
+/// Ends the note about the released holders of a lock. Like a mute, it needs an operator and is audited.
+pub(super) async fn dismiss(
+    context: ClusterContext,
+    Body(DismissRequest { path }): Body<DismissRequest>,
+) -> Result<StatusCode, Problem> {
+    let ClusterContext { app, principal, .. } = &context;
+    let cluster = context.name();
+    let allowed = app
+        .authorizer
+        .check_at(principal, Permission::Mute, Some(&path), cluster);
+    app.audit
+        .record_if_denied(
+            principal,
+            AuditKind::Mute,
+            Some(cluster),
+            Some(&path),
+            allowed,
+        )
+        .await?;
+
+    let causes = context.visible().revision().get(&CausesQuery);
+    let is_note = |cause: &Cause| {
+        cause.finding.profile().cure == Some(CureKind::Dismiss)
+            && cause.finding.about.path() == Some(&path)
+    };
+    if !causes.iter().any(is_note) {
+        return Err(ReadRefusal::NoSuchProblem.into());
+    }
+
+    let detail = AuditDetail::Dismissed {
+        lock: (&path).into(),
+    };
+    app.audit
+        .record_cluster_event(principal, AuditKind::Mute, cluster, Some(&path), detail)
+        .await?;
+    context.cluster.dismiss_released_holders(&path);
+    Ok(StatusCode::NO_CONTENT)
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use zooscope_model::{Declarations, Record, Revision, SessionReport, Tree, UsualHolds, Znode};
+use zooscope_model::{
+    Declarations, Record, ReleasedHolder, Revision, SessionReport, Tree, UsualHolds, Znode,
+};
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
@@ -319,6 +321,23 @@ impl Mirror {
         self.publish(|newest| {
             (*newest.usual_holds() != holds)
                 .then(|| newest.with_usual_holds(holds, self.clock().now()))
+        });
+    }
+
+    /// Reports these holders until their sessions end.
+    pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
+        self.publish(|newest| {
+            let all = [newest.released_holders.as_slice(), holders].concat();
+            (!holders.is_empty()).then(|| newest.with_released_holders(all, self.clock().now()))
+        });
+    }
+
+    /// Stops reporting the released holders of a lock.
+    pub fn dismiss_released_holders(&self, lock: &ZnodePath) {
+        self.publish(|newest| {
+            let mut holders = newest.released_holders.to_vec();
+            holders.retain(|holder| holder.lock != *lock);
+            Some(newest.with_released_holders(holders, self.clock().now()))
         });
     }
 

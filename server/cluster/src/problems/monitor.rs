@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rusqlite::Transaction;
+use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
-use zooscope_model::{Revision, UsualHolds, ensemble_causes, views};
+use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
 use zooscope_protocol::ensemble::EnsembleMark;
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Cause, Culprit};
@@ -25,13 +25,16 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::recorder::contention::{self, ContentionQuery, contention_map};
 use crate::recorder::summary::SummaryDatabase;
-use crate::recorder::usual_holds;
 use crate::recorder::{Recorder, marks};
+use crate::recorder::{released_holders, usual_holds};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
+/// How long after a release the sessions are requested all the time, so that the note ends soon after the old holder. Later the recorder's
+/// request each minute is enough.
+const RELEASE_FOLLOW_UP_MS: u64 = 10 * 60 * 1_000;
 /// The maximum number of locks whose watches are requested, which can explain why an incident does not end.
 const MAX_WATCHED_LOCKS: usize = 16;
 
@@ -76,6 +79,7 @@ struct Sampling {
     saved_at: Option<Instant>,
     session_info_at: Option<Instant>,
     saved_holds: UsualHolds,
+    saved_released: Arc<Vec<ReleasedHolder>>,
 }
 
 impl Monitor {
@@ -91,21 +95,11 @@ impl Monitor {
         let database = SummaryDatabase::open(&options.data_dir, cluster, mirror.clock())?;
         let queue_threshold = Duration::from_secs(options.thresholds.queue);
 
-        let records = database.read(incidents::read).unwrap_or_else(|error| {
-            tracing::error!(
-                cluster,
-                error = error_chain(&error),
-                "earlier incidents cannot be read"
-            );
-            Vec::new()
-        });
-
-        let saved_holds = database.read(usual_holds::read).unwrap_or_else(|error| {
-            let error = error_chain(&error);
-            tracing::error!(cluster, error, "earlier holds cannot be read");
-            UsualHolds::default()
-        });
+        let records = read_or_log(&database, cluster, "incidents", incidents::read);
+        let saved_holds = read_or_log(&database, cluster, "holds", usual_holds::read);
+        let released = read_or_log(&database, cluster, "releases", released_holders::read);
         mirror.restore_usual_holds(saved_holds.clone());
+        mirror.add_released_holders(&released);
 
         let incidents = Incidents::load(records, queue_threshold, mirror.clock().read());
         Ok(Self {
@@ -120,6 +114,7 @@ impl Monitor {
             incidents: Mutex::new(incidents),
             sampling: Mutex::new(Sampling {
                 saved_holds,
+                saved_released: Arc::new(released),
                 ..Sampling::default()
             }),
             requested_addresses: Mutex::default(),
@@ -136,7 +131,12 @@ impl Monitor {
             }
         }
 
-        let save = move || self.save_holds(&self.mirror.current(), &mut self.sampling.lock());
+        let save = move || {
+            let revision = self.mirror.current();
+            let mut sampling = self.sampling.lock();
+            self.save_holds(&revision, &mut sampling);
+            self.save_released_holders(&revision, &mut sampling);
+        };
         tokio::task::spawn_blocking(save).await.ok();
     }
 
@@ -149,6 +149,8 @@ impl Monitor {
     /// Updates the incidents from the revision that is the newest at this time.
     pub(crate) fn sample(&self, revision: &Revision, now: ClockReading) {
         let mut sampling = self.sampling.lock();
+        self.save_released_holders(revision, &mut sampling);
+
         if revision.info.status != ClusterStatus::Live {
             self.update_incidents(None, now);
             return;
@@ -164,6 +166,13 @@ impl Monitor {
             self.save_waits(revision, retention_time);
             self.save_holds(revision, &mut sampling);
             self.incidents.lock().remove_old(retention_time);
+        }
+
+        let newest_release = revision.released_holders.last();
+        if newest_release
+            .is_some_and(|holder| holder.released.millis_until(now.time) < RELEASE_FOLLOW_UP_MS)
+        {
+            self.session_info.request_sessions();
         }
 
         self.update_incidents(Some(revision), now);
@@ -210,6 +219,17 @@ impl Monitor {
         };
         if self.database.write(save) {
             sampling.saved_holds = holds.clone();
+        }
+    }
+
+    fn save_released_holders(&self, revision: &Revision, sampling: &mut Sampling) {
+        let holders = &revision.released_holders;
+        let save = |transaction: &Transaction<'_>| {
+            released_holders::save(transaction, holders, &self.masks)
+        };
+
+        if *holders != sampling.saved_released && self.database.write(save) {
+            sampling.saved_released = holders.clone();
         }
     }
 
@@ -352,6 +372,20 @@ impl Monitor {
         self.database
             .read(|connection| contention_map(connection, query, now, &is_visible))
     }
+}
+
+/// Returns nothing after an error, so that the console starts anyway.
+fn read_or_log<T: Default>(
+    database: &SummaryDatabase,
+    cluster: &str,
+    subject: &str,
+    read: fn(&Connection) -> rusqlite::Result<T>,
+) -> T {
+    database.read(read).unwrap_or_else(|error| {
+        let error = error_chain(&error);
+        tracing::error!(cluster, error, "earlier {subject} cannot be read");
+        T::default()
+    })
 }
 
 /// Whether `interval` has passed since `last`. If so, sets `last` to `now`.

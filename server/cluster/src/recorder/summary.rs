@@ -10,7 +10,7 @@ use zooscope_system::error_chain;
 use zooscope_system::storage::{create_private_folder, open_database, private_file};
 
 use super::periods::is_damage;
-use super::{marks, usual_holds};
+use super::{marks, released_holders, usual_holds};
 
 /// How long contention and incidents are kept.
 pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
@@ -18,7 +18,12 @@ pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
 const FILE: &str = "summary.db";
 
 /// Earlier versions have created the tables of the first step without a version number.
-const MIGRATIONS: &[&str] = &[SCHEMA, marks::SCHEMA, usual_holds::SCHEMA];
+const MIGRATIONS: &[&str] = &[
+    SCHEMA,
+    marks::SCHEMA,
+    usual_holds::SCHEMA,
+    released_holders::SCHEMA,
+];
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
 /// `damage` has the time at which this file replaced a damaged one.

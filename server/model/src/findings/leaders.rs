@@ -1,6 +1,7 @@
-//! Leaders that change all the time.
+//! Leaders that change all the time, and released leaders and holders that may still be at work.
 
-use zooscope_protocol::{Finding, FindingFact, Severity};
+use zooscope_protocol::fact::{Client, Verbatim};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 
 use crate::directory_findings::lock_finding;
 use crate::state::ClusterState;
@@ -22,5 +23,27 @@ pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             since: terms.since,
         };
         found.push(lock_finding(path, fact, Severity::Warn, Vec::new()));
+    }
+}
+
+/// Its scope is the directory, so that it is a problem of its own: the release has ended the problem of the lock.
+pub(super) fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
+    for holder in state.released_holders.iter() {
+        let fact = FindingFact::ReleasedHolderAlive {
+            lock: (&holder.lock).into(),
+            kind: holder.kind,
+            holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session)),
+            address: holder.address.as_ref().map(Verbatim::new),
+            released: holder.released,
+            is_confirmed: holder.is_listed || state.owns_znodes(holder.session),
+        };
+
+        let scope = FindingScope::Directory(holder.lock.clone());
+        found.push(Finding::new(
+            fact,
+            Severity::Warn,
+            scope,
+            vec![holder.znode.clone()],
+        ));
     }
 }

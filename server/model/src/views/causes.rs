@@ -14,6 +14,7 @@ use super::{Query, deadlocks, protection};
 use crate::causes::Group;
 use crate::plan::{assess, cures, is_item_away, plan_following, target};
 use crate::queue_items::item_data;
+use crate::released_holders::ReleasedHolder;
 use crate::revision::Revision;
 
 const MAX_HOLDERS: usize = 8;
@@ -87,8 +88,18 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let evidence = cause.finding.members.iter();
     let owners = evidence.filter_map(|path| owner(revision, path));
 
+    let is_evidence = |znode: &ZnodePath| {
+        cause
+            .findings()
+            .any(|finding| finding.members.contains(znode))
+    };
+    let released = revision.released_holders.iter();
+    let released = released
+        .filter(|holder| is_evidence(&holder.znode))
+        .map(released_client);
+
     let mut clients: Vec<ProblemClient> = Vec::new();
-    for client in holders.chain(waiters).chain(owners) {
+    for client in released.chain(holders).chain(waiters).chain(owners) {
         if !clients.iter().any(|known| known.is_same(&client)) {
             clients.push(client);
         }
@@ -217,6 +228,16 @@ fn contender(member: Member, is_waiter: bool) -> ProblemClient {
     }
 }
 
+fn released_client(holder: &ReleasedHolder) -> ProblemClient {
+    ProblemClient {
+        znode: holder.znode.clone(),
+        session: Some(holder.session),
+        name: holder.name.clone(),
+        address: holder.address.clone(),
+        is_waiter: false,
+    }
+}
+
 fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
     let session = revision.tree.get(path)?.stat().owner()?;
     let address = revision.session_report.client_address(session);
@@ -253,6 +274,9 @@ fn cure(revision: &Revision, finding: &Finding) -> Option<Cure> {
             let victim = victims.find(|victim| finding.members.contains(&victim.member))?;
             release(revision, &victim.lock, &victim.member)
         }
+        FindingScope::Directory(path) if finding.profile().cure == Some(CureKind::Dismiss) => {
+            Some(new_cure(CureKind::Dismiss, path, None))
+        }
         _ => None,
     }
 }
@@ -267,7 +291,7 @@ fn lock_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
 
     match finding.profile().cure? {
         CureKind::Release => release(revision, path, finding.members.first()?),
-        CureKind::Cure | CureKind::DeadLetter | CureKind::GiveBack => None,
+        CureKind::Cure | CureKind::DeadLetter | CureKind::GiveBack | CureKind::Dismiss => None,
     }
 }
 
@@ -295,7 +319,7 @@ fn queue_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Optio
             to: ReturnPosition::Same,
             force: true,
         }),
-        CureKind::Release | CureKind::Cure => return None,
+        CureKind::Release | CureKind::Cure | CureKind::Dismiss => return None,
     };
 
     let is_possible = is_item_away(state, &action) || plan_following(state, "", &action).is_ok();

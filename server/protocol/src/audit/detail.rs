@@ -91,6 +91,10 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
+        /// The notes about the released holders of a lock.
+        Dismissed {
+            lock: FactPath,
+        },
         Exported {
             znodes: u64,
             with_acls: bool,

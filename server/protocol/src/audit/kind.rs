@@ -37,7 +37,7 @@ pub enum AuditKind {
     Bulk,
     /// All actions were frozen or unfrozen.
     Freeze,
-    /// The alerts of an incident were muted or unmuted.
+    /// The alerts of an incident were muted or unmuted, or a note about a released holder was dismissed.
     Mute,
     /// Znodes were exported.
     Export,

@@ -1,7 +1,7 @@
 //! The fact of each finding, and the advice for a deadlock.
 
 use crate::fact::{Client, Excerpt, FactPath, Verbatim, fact};
-use crate::{SessionId, Timestamp, Zxid};
+use crate::{LockKind, SessionId, Timestamp, Zxid};
 
 // The variants are in alphabetical order, because lists of findings are sorted by their codes.
 fact!(
@@ -183,6 +183,17 @@ fact!(
             limit: u64,
             unit: QuotaUnit,
             is_hard: bool,
+        },
+        /// The console has taken a lock from a holder or leader whose session has not ended. Most libraries do not notice that.
+        ReleasedHolderAlive {
+            lock: FactPath,
+            kind: LockKind,
+            holder: Client,
+            /// The address of the client, if a server reported it.
+            address: Option<Verbatim>,
+            released: Timestamp,
+            /// Whether the session is known to exist. Otherwise the servers do not show it.
+            is_confirmed: bool,
         },
         /// A server has many requests that it has not answered yet.
         RequestsPileUp {

@@ -8,7 +8,7 @@ use crate::problem::CureKind;
 pub struct Profile {
     pub role: FindingRole,
     pub evidence: Evidence,
-    /// The action on the first znode of its evidence that ends it. A lock's known blockage is cured first, whatever this says.
+    /// What ends it: mostly an action on the first znode of its evidence. A lock's known blockage is cured first, whatever this says.
     pub cure: Option<CureKind>,
     /// The figure on a page that takes its colour.
     pub figure: Option<Figure>,
@@ -62,7 +62,7 @@ impl FindingCode {
     /// There is no default: a new finding compiles only when it has its row.
     #[rustfmt::skip]
     pub const fn profile(self) -> Profile {
-        use CureKind::{DeadLetter, GiveBack, Release};
+        use CureKind::{DeadLetter, Dismiss, GiveBack, Release};
         use Evidence::{Ensemble, Reports, Tree};
         use Figure::{LongestWait, OldestItem, TimeHeld};
         use FindingRole::{Deadlock, DoubtsHolders, ExplainsStall, Fault, FollowsLostServer, Hold, LostServer, Outage, Routine, Wait};
@@ -101,6 +101,7 @@ impl FindingCode {
             Self::PublishedLeaderDiffers => (DoubtsHolders,     Tree,     None,             None),
             Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble, None,             None),
             Self::QuotaNearlyFull =>        (Fault,             Ensemble, None,             None),
+            Self::ReleasedHolderAlive =>    (Fault,             Reports,  Some(Dismiss),    None),
             Self::RequestsPileUp =>         (Fault,             Ensemble, None,             None),
             Self::SelfWait =>               (ExplainsStall,     Tree,     None,             None),
             Self::SequenceEnd =>            (Fault,             Tree,     None,             None),

@@ -98,6 +98,10 @@ impl Wording for AuditDetail {
             Self::Unmuted { incident, finding } => {
                 format!("unmute incident {incident} ({})", finding.text())
             }
+            Self::Dismissed { lock } => format!(
+                "dismiss the note about the released holders of {}",
+                lock.text()
+            ),
             Self::Exported { znodes, with_acls } => export(*znodes, *with_acls),
             Self::RecipeSaved { name, toml } => recipe("save", name, toml),
             Self::RecipeChanged { name, toml } => recipe("change", name, toml),

@@ -8,7 +8,7 @@ use crate::finding::{
     ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
-use crate::{SessionId, Timestamp, Zxid};
+use crate::{LockKind, SessionId, Timestamp, Zxid};
 
 impl Wording for FindingFact {
     // A table with one line for each finding.
@@ -47,6 +47,7 @@ impl Wording for FindingFact {
             Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, cure } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, cure),
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
+            Self::ReleasedHolderAlive { lock, kind, holder, address, released, is_confirmed } => released_holder(lock, *kind, holder, address.as_ref(), *released, *is_confirmed),
             Self::RequestsPileUp { server, since, at_least } => ensemble::requests_pile_up(server, *since, *at_least),
             Self::SelfWait { session, waiter, predecessor } => self_wait(*session, waiter, predecessor.as_ref()),
             Self::SequenceEnd { next, last, holder_count } => sequence_end(*next, *last, *holder_count),
@@ -120,6 +121,10 @@ impl FindingCode {
             ),
             Self::QuorumAtRisk => ("quorum at risk", "quorums at risk"),
             Self::QuotaNearlyFull => ("nearly full quota", "nearly full quotas"),
+            Self::ReleasedHolderAlive => (
+                "released holder that may be at work",
+                "released holders that may be at work",
+            ),
             Self::RequestsPileUp => ("overloaded server", "overloaded servers"),
             Self::SelfWait => (
                 "session that waits for itself",
@@ -380,6 +385,32 @@ fn without_session(znode: &FactPath, session: SessionId) -> String {
         "{} is the holder or leader, but its session {session} no longer exists, according to two reports of the servers. ZooKeeper \
          has failed to delete the znode with its session, so it never expires and no client takes over. Delete it.",
         znode.name()
+    )
+}
+
+fn released_holder(
+    lock: &FactPath,
+    kind: LockKind,
+    holder: &Client,
+    address: Option<&Verbatim>,
+    released: Timestamp,
+    is_confirmed: bool,
+) -> String {
+    let address = address.map_or_else(String::new, |address| format!(" at {}", address.text()));
+    let session = if is_confirmed {
+        "Its session lives on, so"
+    } else {
+        "The console cannot see whether its session lives on. If it does,"
+    };
+    let risk = match kind {
+        LockKind::Election => "act as the leader",
+        _ => "work as if it held the lock",
+    };
+
+    format!(
+        "{}{address} was released from {} at {released:#}. {session} it may still {risk}. Stop its process, or dismiss this note.",
+        holder.text(),
+        lock.text()
     )
 }
 

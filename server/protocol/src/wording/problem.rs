@@ -133,6 +133,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("Session {} acted as the {} of {}, but was not the first candidate.", published.session, role.text(), system.text()),
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers were available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),
+        Fact::ReleasedHolderAlive { holder, released, .. } => format!("{} may have kept working after its release at {released:#}.", holder.label()),
         Fact::RequestsPileUp { server, at_least, .. } => format!("{} had at least {at_least} unanswered requests.", server.text()),
         Fact::SelfWait { session, .. } => format!("Session {session} held this lock and also waited for it."),
         Fact::SequenceEnd { next, last, .. } => format!("The sequence numbers of this directory reached {next} of {last}."),

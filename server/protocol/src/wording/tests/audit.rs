@@ -102,6 +102,9 @@ fn settings() -> Vec<AuditDetail> {
             incident: 7,
             finding: text("deadlock"),
         },
+        Dismissed {
+            lock: path("locks/pay"),
+        },
         Exported {
             znodes: 1,
             with_acls: true,

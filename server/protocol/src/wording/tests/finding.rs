@@ -7,7 +7,7 @@ use crate::finding::{
     ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, QuotaUnit, RetryEvidence,
 };
 use crate::recipe::DetectionReason;
-use crate::{Finding, FindingScope, SessionId, Severity, Timestamp, Zxid};
+use crate::{Finding, FindingScope, LockKind, SessionId, Severity, Timestamp, Zxid};
 
 const SINCE: Timestamp = Timestamp(1_798_247_826_000);
 const OTHER_SESSION: SessionId = SessionId(0x0100_0000_0000_002b);
@@ -86,6 +86,14 @@ fn holders() -> Vec<FindingFact> {
         since: SINCE,
         cure: Verbatim::new("Restart its node."),
     };
+    let released = |kind, address, is_confirmed| FindingFact::ReleasedHolderAlive {
+        lock: path("locks/pay"),
+        kind,
+        holder: client(),
+        address,
+        released: SINCE,
+        is_confirmed,
+    };
     let end = || Excerpt::new(&znode("nightly/lease_holder"), DATA_TIME);
 
     vec![
@@ -102,6 +110,12 @@ fn holders() -> Vec<FindingFact> {
         },
         published(Some(client())),
         published(None),
+        released(
+            LockKind::Election,
+            Some(Verbatim::new("10.0.0.7:51234")),
+            true,
+        ),
+        released(LockKind::Mutex, None, false),
         disconnected(Some(SINCE)),
         disconnected(None),
         FindingFact::HolderWaits { holder: client() },

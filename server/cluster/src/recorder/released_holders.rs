@@ -1,0 +1,48 @@
+//! Saves the released holders whose sessions may still exist in the summary database, so that a restart dismisses no note.
+
+use rusqlite::{Connection, Transaction};
+use zooscope_model::ReleasedHolder;
+use zooscope_protocol::redact::{Masks, Reader as _};
+
+/// `holder` is JSON.
+pub(super) const SCHEMA: &str = "
+CREATE TABLE IF NOT EXISTS released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
+";
+
+/// Replaces the saved holders. Names from masked znodes are left out.
+pub(crate) fn save(
+    transaction: &Transaction<'_>,
+    holders: &[ReleasedHolder],
+    masks: &Masks,
+) -> rusqlite::Result<()> {
+    transaction.execute("DELETE FROM released", [])?;
+
+    let mut insert = transaction.prepare("INSERT INTO released (holder) VALUES (?)")?;
+    for holder in holders {
+        let mut holder = holder.clone();
+        holder.name.take_if(|_| !masks.can_see_data(&holder.znode));
+
+        let json = serde_json::to_string(&holder)
+            .map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;
+        insert.execute([json])?;
+    }
+
+    Ok(())
+}
+
+/// The oldest first. Their sessions count as unlisted until the next report.
+pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Vec<ReleasedHolder>> {
+    let mut select = connection.prepare("SELECT holder FROM released ORDER BY id")?;
+    let rows = select.query_map([], |row| {
+        let json: String = row.get(0)?;
+        let holder = serde_json::from_str(&json)
+            .inspect_err(|error| tracing::warn!(%error, "a released holder cannot be read"));
+
+        Ok(holder.ok().map(|holder| ReleasedHolder {
+            is_listed: false,
+            ..holder
+        }))
+    })?;
+
+    rows.filter_map(Result::transpose).collect()
+}
