@@ -163,6 +163,23 @@ impl Console {
         self.child.kill();
     }
 
+    /// Sends `SIGTERM`, and waits until the console has saved everything and exited.
+    pub async fn stop(&mut self) {
+        let status = Command::new("kill").arg(self.pid().to_string()).status();
+        assert!(
+            status.expect("`kill` is installed").success(),
+            "the signal is sent"
+        );
+
+        crate::eventually("the console exits", crate::TIMEOUT, async || {
+            match self.is_running() {
+                true => Err("it is running"),
+                false => Ok(()),
+            }
+        })
+        .await;
+    }
+
     /// Kills the console at the failpoint where it waits, and starts it again.
     pub async fn crash(&mut self) {
         self.kill();

@@ -55,6 +55,7 @@ mod transfers;
 mod undo;
 mod unusual_znodes;
 mod values;
+mod verdicts;
 mod visibility;
 mod znode_actions;
 mod zookeeper_auth;

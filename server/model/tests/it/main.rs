@@ -36,6 +36,7 @@ mod test_tree;
 mod tree_builder;
 mod two_libraries;
 mod unreported_sessions;
+mod verdicts;
 mod wait_graph;
 mod watches;
 mod znode_plans;

@@ -1,0 +1,521 @@
+//! Lock or election, the usual hold, and faults of leaders. Each fault has a healthy twin.
+
+use std::sync::Arc;
+
+use zooscope_model::views::Query as _;
+use zooscope_model::{ReleasedHolder, Revision, SessionReport, views};
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::problem::{Cause, CausesQuery, CureKind};
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::{
+    Action, ClientInfo, Declaration, FindingCode, LockKind, SessionId, Severity, Timestamp, Zxid,
+};
+
+use crate::recorder::{assert_same_views, recorded_znodes};
+use crate::support::{
+    assert_contains, at, declarations, lock_at, overview, target, try_plan, with_report,
+};
+use crate::test_tree::{TestTree, guid, hex};
+
+/// A console that sees every change of a tree.
+struct Run {
+    zk: TestTree,
+    now: Revision,
+    next_number: u32,
+}
+
+/// The name of a contender without its sequence number.
+type Prefix = fn(u32) -> String;
+
+const KAZOO: Prefix = |object| format!("{}__lock__", hex(object));
+const CURATOR: Prefix = |object| format!("_c_{}-lock-", guid(object));
+const LATCH: Prefix = |object| format!("_c_{}-latch-", guid(object));
+const GO: Prefix = |object| format!("_c_{}-lock-", hex(object));
+const SOLR: Prefix = |object| format!("{object}-core_node{object}-n_");
+const NUMBER: Prefix = |_| String::new();
+
+impl Run {
+    fn new() -> Self {
+        let zk = TestTree::default();
+        Self {
+            now: zk.revision(),
+            zk,
+            next_number: 0,
+        }
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut TestTree)) {
+        change(&mut self.zk);
+        self.now = self.zk.after(&self.now);
+    }
+
+    /// Returns the znode of the contender.
+    fn join(&mut self, lock: &str, prefix: Prefix, session: i64) -> String {
+        self.next_number += 1;
+        let number = self.next_number;
+        let znode = format!("{lock}/{}{number:010}", prefix(number));
+
+        self.change(|zk| zk.create(&znode, session, format!("api-{session}").as_bytes()));
+        znode
+    }
+
+    fn leave(&mut self, znode: &str) {
+        self.change(|zk| zk.delete(znode));
+    }
+
+    /// Each takes one second.
+    fn short_holds(&mut self, lock: &str, prefix: Prefix, count: u32) {
+        for _ in 0..count {
+            let holder = self.join(lock, prefix, 1);
+            self.leave(&holder);
+        }
+    }
+
+    fn write(&mut self, path: &str) {
+        self.change(|zk| {
+            zk.advance(1);
+            let mut record = zk.tree.get(&at(path)).unwrap().record().clone();
+            record.stat.version += 1;
+            record.stat.mtime = zk.now();
+            record.stat.mzxid = Zxid(record.stat.pzxid.0 + 1);
+            zk.tree.put(&at(path), record);
+        });
+    }
+
+    fn wait(&mut self, seconds: u32) {
+        for _ in 0..seconds {
+            self.change(|zk| zk.advance(1));
+            if let Some(next) = self.now.tick(self.zk.now()) {
+                self.now = next;
+            }
+        }
+    }
+
+    fn causes(&self) -> Vec<Cause> {
+        CausesQuery.answer(&self.now, &Unrestricted)
+    }
+
+    fn verdicts(&self) -> Vec<(FindingCode, Severity)> {
+        let causes = self.causes().into_iter();
+        causes
+            .map(|cause| (cause.finding.code(), cause.finding.severity))
+            .collect()
+    }
+
+    fn sentence(&self) -> String {
+        self.causes()[0].finding.statement.to_string()
+    }
+}
+
+const STUCK: (FindingCode, Severity) = (FindingCode::HeldLong, Severity::Critical);
+const UNSURE: (FindingCode, Severity) = (FindingCode::HeldLongOrElection, Severity::Warn);
+
+#[test]
+fn long_hold_is_judged_by_layout_and_name() {
+    let cases = [
+        ("/locks/deploy", KAZOO, KindEvidence::Missing, Some(UNSURE)),
+        (
+            "/locks/deploy",
+            CURATOR,
+            KindEvidence::Missing,
+            Some(UNSURE),
+        ),
+        ("/locks/deploy", GO, KindEvidence::Layout, Some(STUCK)),
+        ("/locks/deploy", LATCH, KindEvidence::Layout, None),
+        ("/app/leader", KAZOO, KindEvidence::Name, None),
+        ("/app/leader/poller", CURATOR, KindEvidence::Name, None),
+        ("/app/Leader-Election", GO, KindEvidence::Name, None),
+        ("/app/election", NUMBER, KindEvidence::Name, None),
+        (
+            "/app/leader-board",
+            KAZOO,
+            KindEvidence::Missing,
+            Some(UNSURE),
+        ),
+        (
+            "/app/leader-board",
+            NUMBER,
+            KindEvidence::Missing,
+            Some(UNSURE),
+        ),
+        ("/app/leader-board", GO, KindEvidence::Layout, Some(STUCK)),
+        (
+            "/leader/locks/deploy",
+            KAZOO,
+            KindEvidence::Missing,
+            Some(UNSURE),
+        ),
+        (
+            "/solr/overseer_elect/election",
+            SOLR,
+            KindEvidence::System,
+            None,
+        ),
+    ];
+
+    for (path, prefix, evidence, verdict) in cases {
+        let mut run = Run::new();
+        if evidence == KindEvidence::System {
+            run.change(|zk| zk.ephemeral("/solr/overseer_elect/leader", 1));
+        }
+        (1..=9).for_each(|session| drop(run.join(path, prefix, session)));
+        run.wait(700);
+
+        let lock = lock_at(&run.now, path);
+        assert_eq!(lock.kind_evidence, evidence, "{path} {}", prefix(1));
+        assert_eq!(lock.kind == LockKind::Election, verdict.is_none(), "{path}");
+        assert_eq!(run.verdicts(), Vec::from_iter(verdict), "{path}");
+        assert_same_views(&run.now, &recorded_znodes(&run.now), path);
+    }
+}
+
+#[test]
+fn hold_without_evidence_has_facts_and_both_cures() {
+    let mut run = Run::new();
+    run.join("/locks/deploy", KAZOO, 1);
+    run.join("/locks/deploy", KAZOO, 2);
+    run.wait(29);
+    assert_eq!(run.verdicts(), []);
+    run.wait(1);
+    assert_eq!(run.verdicts(), [UNSURE]);
+
+    run.wait(700);
+    let cause = run.causes().remove(0);
+    assert_eq!(
+        run.sentence(),
+        "api-1 has held /locks/deploy for 12m. 1 client waits."
+    );
+    assert_eq!(cause.cure.map(|cure| cure.kind), Some(CureKind::Release));
+    assert_eq!(cause.possible_elections, [at("/locks/deploy")]);
+}
+
+#[test]
+fn declaration_outranks_name_and_short_holds() {
+    let mark = |name: &str, path: &str, kind| Declaration {
+        kind: Some(kind),
+        ..Declaration::new(name.to_owned(), path.to_owned())
+    };
+
+    let mut run = Run::new();
+    run.short_holds("/jobs", KAZOO, 12);
+    for (path, session) in [("/jobs", 1), ("/jobs", 2), ("/leader", 3), ("/leader", 4)] {
+        run.join(path, KAZOO, session);
+    }
+    run.wait(70);
+
+    let marks = [
+        mark("a", "/jobs", DeclaredKind::Election),
+        mark("b", "/leader", DeclaredKind::Mutex),
+    ];
+    run.now = run.now.with_declarations(declarations(marks), run.now.at);
+    assert_eq!(run.verdicts(), [STUCK]);
+    assert_eq!(run.causes()[0].key().as_str(), "lock:/leader");
+}
+
+#[test]
+fn go_lock_is_an_election_only_if_its_holder_writes() {
+    let mut run = Run::new();
+    run.change(|zk| zk.dir("/config"));
+    run.write("/config");
+    for (path, session) in [
+        ("/config", 1),
+        ("/config", 2),
+        ("/core/_lock", 3),
+        ("/core/_lock", 4),
+    ] {
+        run.join(path, GO, session);
+    }
+    run.write("/core/_lock");
+    run.wait(70);
+
+    assert_eq!(run.verdicts(), [STUCK]);
+    assert_eq!(run.causes()[0].key().as_str(), "lock:/config");
+    assert_eq!(
+        lock_at(&run.now, "/core/_lock").kind_evidence,
+        KindEvidence::HolderWrites
+    );
+    assert_same_views(&run.now, &recorded_znodes(&run.now), "written");
+}
+
+#[test]
+fn short_holds_outrank_a_holder_that_writes() {
+    let mut run = Run::new();
+    run.short_holds("/key", GO, 12);
+    run.join("/key", GO, 1);
+    run.write("/key");
+    run.join("/key", GO, 2);
+    run.wait(70);
+
+    assert_eq!(run.verdicts(), [STUCK]);
+}
+
+#[test]
+fn short_holds_of_removed_siblings_show_a_lock() {
+    let mut run = Run::new();
+    for order in 1..=10 {
+        let path = format!("/locks/order-{order}");
+        run.short_holds(&path, CURATOR, 1);
+        run.leave(&path);
+    }
+    for (path, session) in [
+        ("/locks/order-17", 1),
+        ("/locks/order-17", 2),
+        ("/locks/other-1", 3),
+        ("/locks/other-1", 4),
+    ] {
+        run.join(path, CURATOR, session);
+    }
+    run.wait(730);
+
+    assert_eq!(run.verdicts(), [STUCK, UNSURE]);
+    assert_eq!(
+        run.sentence(),
+        "api-1 has held /locks/order-17 for 12m, usually 1.0 s. 1 client waits."
+    );
+    assert_eq!(run.causes()[0].possible_elections, []);
+    assert_eq!(
+        lock_at(&run.now, "/locks/order-17").usual_hold_ms,
+        Some(1_000)
+    );
+}
+
+#[test]
+fn holds_that_the_mirror_misses_show_a_lock() {
+    let mut run = Run::new();
+    run.change(|zk| zk.dir("/fast"));
+    for number in 0..10 {
+        run.change(|zk| {
+            let holder = format!("/fast/{}{number:010}", KAZOO(number));
+            zk.ephemeral(&holder, 1);
+            zk.delete(&holder);
+        });
+    }
+    run.join("/fast", KAZOO, 1);
+    run.join("/fast", KAZOO, 2);
+    run.wait(70);
+
+    assert_eq!(run.verdicts(), [STUCK]);
+}
+
+/// Each restart hits the leader, so all but one of the candidates lead for a few seconds.
+#[test]
+fn rolling_restart_shows_no_lock_and_no_unstable_leader() {
+    for (prefix, expected) in [(KAZOO, Some(UNSURE)), (LATCH, None)] {
+        let mut run = Run::new();
+        let join = |session| run.join("/scheduler", prefix, session);
+        let candidates: Vec<String> = (1..=20).map(join).collect();
+        run.wait(100);
+
+        for (leader, session) in candidates.iter().zip(21..) {
+            run.leave(leader);
+            run.join("/scheduler", prefix, session);
+            assert!(
+                run.verdicts()
+                    .iter()
+                    .all(|(code, _)| *code != FindingCode::LeaderFlapping)
+            );
+        }
+
+        run.wait(700);
+        assert_eq!(run.verdicts(), Vec::from_iter(expected));
+    }
+}
+
+#[test]
+fn leader_that_keeps_changing_is_reported() {
+    let mut run = Run::new();
+    run.short_holds("/overlord", LATCH, 9);
+    run.short_holds("/locks/busy", KAZOO, 30);
+    assert_eq!(run.verdicts(), []);
+
+    run.wait(60);
+    run.short_holds("/overlord", LATCH, 9);
+    assert_eq!(run.verdicts(), [], "the terms were not in a row");
+
+    run.short_holds("/overlord", LATCH, 1);
+    run.leave("/overlord");
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::LeaderFlapping, Severity::Warn)]
+    );
+
+    run.join("/overlord", LATCH, 1);
+    run.wait(60);
+    assert_eq!(run.verdicts(), []);
+}
+
+#[test]
+fn standbys_are_not_blocked() {
+    let mut run = Run::new();
+    for (path, prefix, sessions) in [
+        ("/reports", LATCH, [1, 2]),
+        ("/mail", LATCH, [2, 1]),
+        ("/leader/poller", CURATOR, [1, 2]),
+        ("/leader/twice", CURATOR, [1, 1]),
+        ("/locks/order", CURATOR, [2, 1]),
+    ] {
+        for session in sessions {
+            run.join(path, prefix, session);
+        }
+    }
+    run.wait(20);
+
+    assert_eq!(run.verdicts(), []);
+    assert_eq!(views::deadlocks(&run.now), []);
+    assert_eq!(overview(&run.now).waiter_count, 1);
+    assert_eq!(views::blocked_waiters(&run.now).count(), 1);
+
+    let election = lock_at(&run.now, "/reports");
+    assert_eq!((election.waiter_count, election.blocked_total), (1, 0));
+}
+
+#[test]
+fn first_deadlock_is_critical_and_offers_marks() {
+    let mut run = Run::new();
+    run.short_holds("/a", KAZOO, 10);
+    for (path, session) in [("/a", 1), ("/b", 2), ("/a", 2), ("/b", 1)] {
+        run.join(path, KAZOO, session);
+    }
+    run.wait(2);
+
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::Deadlock, Severity::Critical)]
+    );
+    assert_eq!(run.causes()[0].possible_elections, [at("/b")]);
+}
+
+#[test]
+fn stuck_holder_is_not_blamed_on_a_possible_leader() {
+    let mut run = Run::new();
+    run.short_holds("/locks/pay", KAZOO, 10);
+    for (path, session) in [
+        ("/scheduler", 1),
+        ("/scheduler", 2),
+        ("/locks/pay", 2),
+        ("/locks/pay", 3),
+    ] {
+        run.join(path, KAZOO, session);
+    }
+    run.wait(70);
+
+    assert_eq!(run.verdicts(), [STUCK, UNSURE]);
+    assert_eq!(run.causes()[0].key().as_str(), "lock:/locks/pay");
+}
+
+const OTHER_LEADER: (FindingCode, Severity) = (FindingCode::PublishedLeaderDiffers, Severity::Warn);
+
+#[test]
+fn solr_leader_without_its_candidate_is_reported() {
+    const ELECTION: &str = "/solr/collections/books/leader_elect/shard1/election";
+    const LEADER: &str = "/solr/collections/books/leaders/shard1/leader";
+
+    let mut run = Run::new();
+    let candidates = [1, 2, 3].map(|session| run.join(ELECTION, SOLR, session));
+    run.change(|zk| zk.ephemeral(LEADER, 1));
+    run.wait(60);
+
+    // A failover, in which the old leader's znode stays for a while.
+    run.leave(&candidates[0]);
+    run.wait(25);
+    run.leave(LEADER);
+    run.change(|zk| zk.ephemeral(LEADER, 2));
+    for _ in 0..20 {
+        run.wait(1);
+        assert_eq!(run.verdicts(), []);
+    }
+
+    run.leave(&candidates[1]);
+    run.wait(32);
+    assert_eq!(run.verdicts(), [OTHER_LEADER]);
+    assert_contains(
+        &run.sentence(),
+        &format!("Session {} has published", SessionId(2)),
+    );
+}
+
+#[test]
+fn flink_leaders_that_replace_each_other_are_reported() {
+    const ADDRESS: &str = "/flink/leader/dispatcher/connection_info";
+
+    let mut run = Run::new();
+    run.join("/flink/leader/latch", LATCH, 2);
+    run.change(|zk| zk.ephemeral(ADDRESS, 2));
+    run.wait(60);
+    assert_eq!(run.verdicts(), []);
+
+    for session in [1, 2].repeat(6) {
+        run.leave(ADDRESS);
+        run.change(|zk| zk.ephemeral(ADDRESS, session));
+        run.wait(2);
+    }
+    assert_eq!(run.verdicts(), [OTHER_LEADER]);
+
+    run.wait(11);
+    assert_eq!(run.verdicts(), []);
+}
+
+#[test]
+fn all_kazoo_contenders_hold_at_the_last_number() {
+    let contender = |prefix: Prefix, object, number| format!("/l/{}{number:010}", prefix(object));
+
+    for (prefix, holders) in [(KAZOO, 3), (GO, 3), (CURATOR, 1)] {
+        let mut run = Run::new();
+        let lower = contender(prefix, 9, i32::MAX - 1);
+        run.change(|zk| {
+            zk.ephemeral(&lower, 9);
+            (1..=3).for_each(|object| {
+                zk.ephemeral(&contender(prefix, object, i32::MAX), object.into())
+            });
+        });
+        assert_eq!(lock_at(&run.now, "/l").held_by, 1);
+
+        run.leave(&lower);
+        let lock = lock_at(&run.now, "/l");
+        assert_eq!((lock.held_by, lock.waiter_count), (holders, 3 - holders));
+    }
+}
+
+#[test]
+fn released_leader_is_named_until_its_session_ends() {
+    let mut run = Run::new();
+    let old = run.join("/leader", CURATOR, 1);
+    run.join("/leader", CURATOR, 2);
+
+    let plan = try_plan(&run.now, &Action::Release(target(&run.now, &old))).unwrap();
+    let released = ReleasedHolder::of_plan(&run.now, &plan, run.now.at);
+    run.leave(&old);
+    run.now = run.now.with_released_holders(released, run.now.at);
+
+    let cause = run.causes().remove(0);
+    assert_eq!(cause.key().as_str(), "released_holder_alive:/leader");
+    assert_eq!(cause.clients[0].label(), "api-1");
+    assert_eq!(cause.cure.map(|cure| cure.kind), Some(CureKind::Dismiss));
+    assert_contains(&run.sentence(), "cannot see whether its session lives on");
+
+    let report = |now: &Revision, sessions: &[i64], lists_all_sessions| {
+        let clients = sessions
+            .iter()
+            .map(|id| (SessionId(*id), ClientInfo::default()));
+        let report = SessionReport {
+            at: Timestamp(now.at.0 + 1_000),
+            clients: clients.collect(),
+            lists_all_sessions,
+            ..SessionReport::default()
+        };
+        with_report(now, report)
+    };
+
+    run.now = report(&run.now, &[1, 2], true);
+    run.now = run.now.with_session_report(Arc::default(), run.now.at);
+    assert_contains(
+        &run.sentence(),
+        "Its session lives on, so it may still act as the leader",
+    );
+
+    run.now = report(&run.now, &[2], false);
+    assert_eq!(run.causes().len(), 1, "an incomplete report proves nothing");
+    run.now = report(&run.now, &[2], true);
+    assert_eq!(run.verdicts(), []);
+}
