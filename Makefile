@@ -5,17 +5,20 @@
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
+ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
 .PHONY: test test-browser test-ecosystem test-servers test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
+# The server is that of the tests if Maven is installed, and Debian's otherwise.
 demo:
 	.ci/install demo
 	cargo bundle
 	cargo build --locked --bin zooscope
-	PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
+	[ ! -e $(ZOOKEEPER)/pom.xml ] || export ZOOKEEPER_HOME="$${ZOOKEEPER_HOME:-$(ZOOKEEPER)}"; \
+		PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use zooscope_demo::child::Child;
 
-use crate::requirements::{installed, require_program};
+use crate::requirements::{DEFAULT_VERSION, installed, require_program};
 use crate::service::unused_port;
 use crate::zookeeper::{self, Options};
 use crate::{TIMEOUT, eventually, run, write_private_file};
@@ -110,7 +110,7 @@ impl Kdc {
         Options {
             java,
             extra: extra.map(str::to_owned).into(),
-            ..zookeeper::version("3.9.5")
+            ..zookeeper::version(DEFAULT_VERSION)
         }
     }
 

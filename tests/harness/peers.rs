@@ -39,7 +39,8 @@ use zooscope_demo::{ClientLog, workload};
 
 use crate::TIMEOUT;
 use crate::requirements::{
-    MissingRequirement, find_program, installed, package_file, python_packages, require,
+    INSTALL_HINT, MissingRequirement, find_program, installed, package_file, python_packages,
+    require,
 };
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,11 +93,11 @@ impl Peer {
         require(Self::start("kazoo", command, HINT).await)
     }
 
-    /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of Debian or `ZOOSCOPE_PEERS_CLASSPATH`.
+    /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
     pub async fn curator(connect: &str) -> Self {
         let mut command = require(curator::peer_command());
         command.arg(connect);
-        require(Self::start("curator", command, curator::INSTALL_HINT).await)
+        require(Self::start("curator", command, INSTALL_HINT).await)
     }
 
     /// The ZooKeeper classes of Zuul and Nodepool. `peers/zuul_peer.py` lists its commands.

@@ -3,7 +3,11 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-const INSTALL_HINT: &str = "the `make` target of this tier installs it, see tests/README.md";
+/// The newest ZooKeeper in `jars/zookeeper.xml`.
+pub const DEFAULT_VERSION: &str = "3.9.6";
+
+pub(crate) const INSTALL_HINT: &str =
+    "the `make` target of this tier installs it, see tests/README.md";
 
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{what} is missing: {hint}")]
@@ -84,9 +88,9 @@ pub fn python_packages() -> PathBuf {
     path_variable("ZOOSCOPE_PEERS_PYTHONPATH").unwrap_or_else(|| installed("python"))
 }
 
-/// The server of tests that name no version: `ZOOKEEPER_HOME`, or 3.9.5.
+/// The server of tests that name no version: `ZOOKEEPER_HOME`, or [`DEFAULT_VERSION`].
 pub fn zookeeper_home() -> PathBuf {
-    path_variable("ZOOKEEPER_HOME").unwrap_or_else(|| installed("zookeeper/3.9.5"))
+    path_variable("ZOOKEEPER_HOME").unwrap_or_else(|| installed("zookeeper").join(DEFAULT_VERSION))
 }
 
 fn path_variable(name: &str) -> Option<PathBuf> {

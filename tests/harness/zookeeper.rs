@@ -35,8 +35,8 @@ pub fn options() -> Options {
     }
 }
 
-/// [`options`] for a version that `.ci/install servers` installs: `3.9.5`, `3.6.3`, `3.4.14`, or `debian` (3.8.0 in
-/// Debian 12). `ZOOKEEPER_HOME` has no effect.
+/// [`options`] for a version in `jars/zookeeper.xml`, or for `debian` (3.8.0 in Debian 12). `.ci/install servers`
+/// installs them. `ZOOKEEPER_HOME` has no effect.
 pub fn version(name: &str) -> Options {
     Options {
         home: Some(installed("zookeeper").join(name)),
@@ -48,10 +48,6 @@ pub fn version(name: &str) -> Options {
 pub async fn start(options: Options) -> PrivateZooKeeper {
     if let Some(home) = &options.home {
         require_file(home);
-        // The servers that `.ci/install` fetches get Jetty only for the tiers that need it.
-        if options.admin_server && home.starts_with(installed("zookeeper")) {
-            require_file(&home.join("lib/jetty9-server.jar"));
-        }
     }
     require(PrivateZooKeeper::start(options).await)
 }

@@ -434,7 +434,9 @@ async fn connection_error(console: &Console) -> String {
 #[tokio::test]
 async fn sasl_authenticates_mirror_and_actor() {
     let folder = tempfile::tempdir().unwrap();
-    let server = zookeeper::start(sasl_server(folder.path())).await;
+    let mut options = sasl_server(folder.path());
+    options.java.push("-Dzookeeper.fips-mode=false".to_owned());
+    let server = zookeeper::start(options).await;
     let connect = server.connect();
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector

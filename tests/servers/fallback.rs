@@ -1,4 +1,4 @@
-//! Servers without a usable recursive watch: ZooKeeper 3.4, `WatchManagerOptimized`, and an imitation of ClickHouse Keeper.
+//! Servers without a usable recursive watch: ZooKeeper 3.4 and 3.5, `WatchManagerOptimized`, and an imitation of ClickHouse Keeper.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,6 +14,11 @@ use zooscope_protocol::{Action, FallbackCause, RefusalCode};
 #[tokio::test]
 async fn zookeeper_3_4_is_mirrored_and_released() {
     assert_works_with_actions(zookeeper::version("3.4.14"), FallbackCause::OldServer).await;
+}
+
+#[tokio::test]
+async fn zookeeper_3_5_is_mirrored_and_released() {
+    assert_works_with_actions(zookeeper::version("3.5.10"), FallbackCause::OldServer).await;
 }
 
 #[tokio::test]

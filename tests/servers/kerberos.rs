@@ -190,7 +190,7 @@ async fn failed_login_names_its_cause() {
     let kdc = Kdc::start().await;
     let (server, open_server) = tokio::join!(
         zookeeper::start(kdc.zookeeper_options()),
-        zookeeper::start(zookeeper::version("3.9.5"))
+        zookeeper::start(zookeeper::options())
     );
     let connect = connect_string(&server);
     let kdcs = [kdc.address()];

@@ -12,7 +12,12 @@ use crate::sessions::assert_sources_match_socket;
 
 #[tokio::test]
 async fn zookeeper_3_6_works() {
-    assert_main_features_work("3.6.3").await;
+    assert_main_features_work("3.6.4").await;
+}
+
+#[tokio::test]
+async fn zookeeper_3_8_works() {
+    assert_main_features_work("3.8.6").await;
 }
 
 #[tokio::test]
@@ -22,7 +27,7 @@ async fn zookeeper_of_debian_works() {
 
 #[tokio::test]
 async fn zookeeper_3_6_reports_sessions() {
-    assert_sources_match_socket(zookeeper::version("3.6.3")).await;
+    assert_sources_match_socket(zookeeper::version("3.6.4")).await;
 }
 
 #[tokio::test]

@@ -7,10 +7,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::requirements::{MissingRequirement, find_program, package_file};
-
-pub(super) const INSTALL_HINT: &str = "Debian: `apt install libcurator-recipes-java libjackson2-databind-java \
-                               default-jdk-headless`; else ZOOSCOPE_PEERS_CLASSPATH";
+use crate::requirements::{
+    INSTALL_HINT, MissingRequirement, find_program, installed, package_file,
+};
 
 pub(super) fn peer_command() -> Result<Command, MissingRequirement> {
     let mut class_path = library_path()?;
@@ -107,25 +106,12 @@ pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
         return Ok(path);
     }
 
-    let jars = [
-        "curator-recipes",
-        "curator-framework",
-        "curator-client",
-        "zookeeper",
-        "guava",
-        "jackson-databind",
-        "jackson-core",
-        "jackson-annotations",
-        "slf4j-api",
-        "slf4j-simple",
-    ];
-    let jars = jars.map(|jar| PathBuf::from(format!("/usr/share/java/{jar}.jar")));
-    if let Some(missing) = jars.iter().find(|jar| !jar.is_file()) {
-        return Err(MissingRequirement::new(
-            missing.display().to_string(),
-            INSTALL_HINT,
-        ));
-    }
+    let jars = installed("curator/lib");
+    let entries = fs::read_dir(&jars)
+        .map_err(|_| MissingRequirement::new(jars.display().to_string(), INSTALL_HINT))?;
 
+    // Not a wildcard, so that another version changes the hash of the compiled classes.
+    let mut jars: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    jars.sort();
     Ok(std::env::join_paths(jars).expect("paths without a colon"))
 }

@@ -16,7 +16,7 @@ pub struct CacheTiming {
 }
 
 /// Curator 5.1 to 5.5 never finishes a larger tree, because it counts znodes in a `Phaser`, which is limited to 65,535
-/// (CURATOR-690).
+/// (CURATOR-690). `ZOOSCOPE_PEERS_CLASSPATH` may name such a version.
 pub const CURATOR_MAX_ZNODES: usize = 60_000;
 
 pub async fn time_curator_cache(
