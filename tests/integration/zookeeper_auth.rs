@@ -471,6 +471,26 @@ async fn sasl_authenticates_mirror_and_actor() {
     let console = Console::start_configured(&config("not the password")).await;
     let error = connection_error(&console).await;
     assert!(error.contains("credentials"), "{error}");
+    assert!(!error.contains("fips-mode"), "{error}");
+}
+
+#[tokio::test]
+async fn sasl_refused_in_fips_mode_names_the_setting() {
+    let folder = tempfile::tempdir().unwrap();
+
+    // The error code of the refusal depends on this setting.
+    for is_enforced in [true, false] {
+        let mut options = sasl_server(folder.path());
+        options
+            .extra
+            .retain(|line| is_enforced || !line.starts_with("enforce.auth."));
+        let server = zookeeper::start(options).await;
+
+        let config = cluster_config(&server.connect(), "sasl", MIRROR_PASSWORD, folder.path());
+        let console = Console::start_configured(&config).await;
+        let error = connection_error(&console).await;
+        assert!(error.contains("-Dzookeeper.fips-mode=false"), "{error}");
+    }
 }
 
 #[tokio::test]

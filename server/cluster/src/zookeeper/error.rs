@@ -96,6 +96,12 @@ pub enum Error {
         "ZooKeeper refused the console's credentials; check the scheme, the user and the password"
     )]
     AuthFailed,
+    /// The server refused the first step of the login, which contains no credentials. It also does so if it has only Kerberos.
+    #[error(
+        "ZooKeeper does not offer SASL DIGEST-MD5, and has not checked the password; since 3.9.6 it needs -Dzookeeper.fips-mode=false \
+         for that. Start the servers with it, or use another scheme in [cluster.auth]"
+    )]
+    DigestMd5Disabled,
 }
 
 /// What the caller of a failed request should do.
@@ -150,7 +156,9 @@ impl Error {
             | Self::InvalidReply(_)
             | Self::Client(_)
             | Self::Connect(_) => Reaction::NewSession,
-            Self::LoginRequired | Self::AuthFailed => Reaction::Reconfigure,
+            Self::LoginRequired | Self::AuthFailed | Self::DigestMd5Disabled => {
+                Reaction::Reconfigure
+            }
         }
     }
 

@@ -179,8 +179,8 @@ impl SessionHandle {
     /// Opens a session for reading, also on a read-only server. Each server is tried once, within about `session_timeout`.
     ///
     /// # Errors
-    /// [`Error::Connect`], [`Error::LoginRequired`] or [`Error::AuthFailed`], and [`Error::NoAnswer`] if a server opens the session
-    /// and then stops answering.
+    /// [`Error::Connect`], [`Error::LoginRequired`], [`Error::AuthFailed`] or [`Error::DigestMd5Disabled`], and
+    /// [`Error::NoAnswer`] if a server opens the session and then stops answering.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
         Self::open_for(Purpose::Reading, options, session_timeout).await
     }
@@ -236,7 +236,7 @@ impl SessionHandle {
 
         let failures = relay.state.describe_failures();
         let client = client.map_err(|error| match Error::from(error) {
-            Error::AuthFailed if options.credentials.is_none() => Error::LoginRequired,
+            Error::AuthFailed => explain_failed_login(options.credentials.as_ref(), &relay.state),
             error if error.reaction() == Reaction::NewSession => {
                 failures.clone().map_or(error, Error::Connect)
             }
@@ -776,6 +776,18 @@ fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_>
         CreateMode::Ttl(ms) => zk::CreateMode::Persistent
             .with_acls(acls)
             .with_ttl(Duration::from_millis(ms)),
+    }
+}
+
+/// The server uses the same error codes for all refused logins (observed with 3.9.6).
+fn explain_failed_login(credentials: Option<&Credentials>, relay: &RelayState) -> Error {
+    // DIGEST-MD5 proves the password in its second request, after the server's challenge.
+    let is_first_reply = relay.replies.load(Ordering::Relaxed) == 1;
+
+    match credentials {
+        None => Error::LoginRequired,
+        Some(Credentials::DigestMd5 { .. }) if is_first_reply => Error::DigestMd5Disabled,
+        Some(_) => Error::AuthFailed,
     }
 }
 
