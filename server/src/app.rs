@@ -275,8 +275,10 @@ impl VisibleCluster {
             .get(self.cluster.unredacted.mirror().current(), &self.visibility)
     }
 
-    /// Like [`Self::revision`], but fails while the mirror is not up to date, and in a gap of the files.
-    pub fn current_revision(&self) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+    /// Like [`Self::revision`], but outwaits a short lapse of the mirror. Fails if it is still not up to date, and in a gap of the files.
+    pub async fn current_revision(&self) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+        self.cluster.unredacted.mirror().outwait_lapse().await;
+
         let revision = self.revision();
         if let Some((files, position)) = self.files() {
             let is_gap = files.history().certainty(position) == Certainty::Gap;

@@ -74,7 +74,7 @@ pub async fn compare(
     target: &ZnodePath,
     with_acls: Option<bool>,
 ) -> Result<Compared, Refusal> {
-    let (mut source, mut target) = open_sides(context, source, target)?;
+    let (mut source, mut target) = open_sides(context, source, target).await?;
 
     // With a file, the result would confirm a guessed password hash.
     if source.file.is_none() {
@@ -120,7 +120,7 @@ pub async fn compare_znode(
     target: &ZnodePath,
     path: &ZnodePath,
 ) -> Result<ComparedZnode, Refusal> {
-    let (source, target) = open_sides(context, source, target)?;
+    let (source, target) = open_sides(context, source, target).await?;
     let source_path = path
         .rebased(&target.top, &source.top)
         .ok_or(FileRefusal::ZnodeOutsideTarget)?;
@@ -168,7 +168,7 @@ pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
     Err(TreeRefusal::TooDeepToRead { path, max_depth }.into())
 }
 
-fn open_sides(
+async fn open_sides(
     context: &ClusterContext,
     source: &TreeSource,
     target: &ZnodePath,
@@ -176,7 +176,7 @@ fn open_sides(
     let source = match source {
         TreeSource::Upload { upload } => Side::of_upload(context, upload)?,
         TreeSource::Subtree { cluster, path } => {
-            Side::of_cluster(context, cluster.as_deref().unwrap_or(context.name()), path)?
+            Side::of_cluster(context, cluster.as_deref().unwrap_or(context.name()), path).await?
         }
     };
 
@@ -190,7 +190,8 @@ fn open_sides(
         Some(_) => {}
     }
 
-    Ok((source, Side::of_cluster(context, context.name(), target)?))
+    let target = Side::of_cluster(context, context.name(), target).await?;
+    Ok((source, target))
 }
 
 async fn compare_in_memory(
@@ -307,14 +308,18 @@ fn counter(counts: &mut ComparisonCounts, kind: Option<DifferenceKind>) -> &mut 
 }
 
 impl Side {
-    fn of_cluster(context: &ClusterContext, name: &str, top: &ZnodePath) -> Result<Self, Refusal> {
+    async fn of_cluster(
+        context: &ClusterContext,
+        name: &str,
+        top: &ZnodePath,
+    ) -> Result<Self, Refusal> {
         let unknown = || ReadRefusal::NoSuchCluster {
             cluster: Verbatim::new(name),
         };
         let cluster = context.app.cluster(name).ok_or_else(unknown)?;
         let cluster = context.app.visible(cluster, &context.principal);
 
-        let revision = cluster.current_revision()?;
+        let revision = cluster.current_revision().await?;
         let tree = revision.get(&TreeQuery);
         check_complete(&tree, top)?;
 

@@ -1,8 +1,8 @@
 //! The tree page.
 
-use harness::Console;
 use harness::browser::Browser;
 use harness::zookeeper::{self, PERSISTENT, options};
+use harness::{Console, Fixture};
 use serde_json::Value;
 use zookeeper_client::Client;
 
@@ -185,7 +185,8 @@ async fn check_large_directory(browser: &Browser) {
 
 #[tokio::test]
 async fn link_reveals_and_focuses_znode_in_large_directory() {
-    let fixture = FIXTURE.get().await;
+    // Not the shared fixture: so many new znodes make every console of that server stale for some seconds.
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/wide", "n", 20_000, b"").await;

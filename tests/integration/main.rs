@@ -32,6 +32,7 @@ mod incidents;
 mod item_actions;
 mod job_approvals;
 mod kazoo_recipes;
+mod lapses;
 mod log_command;
 mod masked_plans;
 mod mirror;

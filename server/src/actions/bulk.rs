@@ -65,7 +65,9 @@ impl ActionContext {
         job: Arc<BulkJob>,
         request: &ExecuteRequest,
     ) -> Result<Operation, ExecuteError> {
-        check_live(&self.mirror.current())?;
+        let revision = self.mirror.outwait_lapse().await;
+        check_live(&revision)?;
+
         let policy_version = self.app.authorizer.change_count();
         let permits = self.authorize(&mut attempt, request).await?;
         let started = attempt.operation.clone();

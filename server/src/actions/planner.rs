@@ -92,9 +92,16 @@ impl ActionContext {
         }
     }
 
-    /// Like [`Self::fresh_revision`], but fails if the mirror may be out of date.
+    /// Like [`Self::fresh_revision`], but outwaits a short lapse of the mirror, and fails if it may still be out of date.
     pub(super) async fn live_revision(&self, action: &Action) -> Result<Arc<Revision>, Refusal> {
-        let revision = self.fresh_revision(action).await;
+        // First, because sessions and watches are not queried during a lapse.
+        self.mirror.outwait_lapse().await;
+
+        let mut revision = self.fresh_revision(action).await;
+        if !revision.info.status.allows_actions() {
+            revision = self.mirror.outwait_lapse().await;
+        }
+
         check_live(&revision)?;
         Ok(revision)
     }

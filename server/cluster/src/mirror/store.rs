@@ -21,6 +21,9 @@ use crate::files::FilesReader;
 use crate::options::Options;
 use crate::zookeeper::{Error, SessionHandle};
 
+/// How long a stale mirror may still be expected to become live, as after a burst of writes, a slow answer or a new session.
+const MAX_LAPSE: Duration = Duration::from_secs(10);
+
 /// Reads the mirror of one cluster.
 #[derive(Debug, Clone)]
 pub struct Mirror {
@@ -135,6 +138,21 @@ impl Mirror {
             Ok(Ok(revision)) => revision.clone(),
             _ => self.current(),
         }
+    }
+
+    /// The newest revision. If the mirror has been stale for less than ten seconds, waits for the rest of them or until that ends.
+    pub async fn outwait_lapse(&self) -> Arc<Revision> {
+        let is_stale = |revision: &Revision| revision.info.status == ClusterStatus::Stale;
+        let revision = self.current();
+        if !is_stale(&revision) || self.files().is_some() {
+            return revision;
+        }
+
+        let lapse = Duration::from_millis(revision.info.since.millis_until(self.clock().now()));
+        self.wait_for(MAX_LAPSE.saturating_sub(lapse), |revision| {
+            !is_stale(revision)
+        })
+        .await
     }
 
     pub(crate) fn clock(&self) -> &Clock {

@@ -77,7 +77,7 @@ impl ActionContext {
             self.in_cluster(cluster)?.mirror.catch_up().await;
         }
 
-        let revision = self.mirror.current();
+        let revision = self.mirror.outwait_lapse().await;
         check_live(&revision)?;
 
         let target = ClusterContext {
@@ -145,7 +145,7 @@ impl<'a> TransferPlanner<'a> {
 
         if let (Some(cluster), None) = (&side.cluster, &side.file) {
             let context = context.in_cluster(cluster)?;
-            let revision = context.mirror.current();
+            let revision = context.mirror.outwait_lapse().await;
             check_live(&revision).or_else(|refusal| match draft.action {
                 // A copy only reads its source, so that may be ClickHouse Keeper.
                 BulkAction::Copy {} if revision.info.status.allows_actions() => Ok(()),

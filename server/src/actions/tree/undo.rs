@@ -416,7 +416,7 @@ impl ActionContext {
 
 impl ClusterUndo {
     async fn new(context: &ActionContext, saved: &[SavedTransaction]) -> Result<Self, Refusal> {
-        let revision = context.mirror.current();
+        let revision = context.mirror.outwait_lapse().await;
         check_live(&revision)?;
         let mut preflight = Preflight::open(context).await?;
 
