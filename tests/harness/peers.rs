@@ -1,4 +1,4 @@
-//! Real clients, driven by the tests: kazoo in Python, Curator in Java.
+//! Real clients, driven by the tests: kazoo and Zuul in Python; Curator, Spring Integration and Solr in Java.
 //!
 //! A peer is a process with many clients, each with its own session. It reads and writes lines of JSON. Its reports come
 //! from the library, never from ZooKeeper.
@@ -21,10 +21,11 @@
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |
 //! | `close`, `open` *barrier*; `downgrade`, `revoke`, `resize`, `add` *object* | for single recipes |
 
-pub(crate) mod curator;
+pub(crate) mod java;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +44,8 @@ use crate::requirements::{
     require,
 };
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Enough for the start of a Solr node on a busy machine.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(90);
 
 type PendingReplies = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
 
@@ -54,7 +56,7 @@ pub struct Peer {
     child: Child,
     input: Mutex<Input>,
     pending: PendingReplies,
-    /// `kazoo`, `curator` or `zuul`.
+    /// `kazoo`, `curator`, `spring`, `solr` or `zuul`.
     pub library: &'static str,
 }
 
@@ -95,9 +97,30 @@ impl Peer {
 
     /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
     pub async fn curator(connect: &str) -> Self {
-        let mut command = require(curator::peer_command());
+        let jars = require(java::curator_class_path());
+        let mut command = require(java::peer_command("CuratorPeer", &["curator"], jars));
         command.arg(connect);
         require(Self::start("curator", command, INSTALL_HINT).await)
+    }
+
+    /// Like [`Self::curator`], with the kinds `RegistryLock` and `LeaderInitiator` of Spring Integration.
+    pub async fn spring(connect: &str) -> Self {
+        let jars = require(java::maven_class_path("spring-integration"));
+        let mut command = require(java::peer_command(
+            "SpringPeer",
+            &["curator", "spring"],
+            jars,
+        ));
+        command.arg(connect);
+        require(Self::start("spring", command, INSTALL_HINT).await)
+    }
+
+    /// Nodes of SolrCloud, which keep their data in `folder`. `peers/solr/SolrPeer.java` lists its commands.
+    pub async fn solr(connect: &str, folder: &Path) -> Self {
+        let jars = require(java::maven_class_path("solr"));
+        let mut command = require(java::peer_command("SolrPeer", &["solr"], jars));
+        command.arg(connect).arg(folder).current_dir(folder);
+        require(Self::start("solr", command, INSTALL_HINT).await)
     }
 
     /// The ZooKeeper classes of Zuul and Nodepool. `peers/zuul_peer.py` lists its commands.

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::peers::curator::java_command;
+use crate::peers::java::java_command;
 use crate::requirements::{require, zookeeper_home};
 
 /// An ephemeral znode that was deleted by another session than its owner.

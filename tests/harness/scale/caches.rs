@@ -23,7 +23,7 @@ pub async fn time_curator_cache(
     connect: &str,
     root: &str,
 ) -> Result<CacheTiming, MissingRequirement> {
-    let mut command = peers::curator::java_command(&peers::curator::library_path()?)?;
+    let mut command = peers::java::java_command(&peers::java::curator_class_path()?)?;
     command
         .arg(package_file("peers/caches/CacheClock.java"))
         .args([connect, root]);

@@ -11,7 +11,7 @@ use zooscope_protocol::Action;
 use super::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use crate::console::CLUSTER;
 use crate::operation::{import, transfer};
-use crate::peers::curator::java_command;
+use crate::peers::java::java_command;
 use crate::requirements::{require, zookeeper_home};
 use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 use crate::{Console, eventually};

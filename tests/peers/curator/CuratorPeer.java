@@ -4,6 +4,8 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
@@ -15,6 +17,14 @@ import org.apache.curator.retry.RetryOneTime;
 
 /** Executes commands with Curator. They are documented in harness/peers.rs. */
 public final class CuratorPeer {
+    interface Builder {
+        /** Returns false if it does not know the kind of the recipe. */
+        boolean build(Recipe recipe, JsonNode command) throws Exception;
+    }
+
+    static final List<Builder> BUILDERS =
+            new ArrayList<>(List.of(Locks::build, (recipe, command) -> Elections.build(recipe), OtherRecipes::build));
+
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final Map<String, CuratorFramework> CLIENTS = new ConcurrentHashMap<>();
     private static final Map<String, Recipe> RECIPES = new ConcurrentHashMap<>();
@@ -110,10 +120,13 @@ public final class CuratorPeer {
             return;
         }
         Recipe recipe = new Recipe(curator, client, command);
-        if (!Locks.build(recipe, command) && !Elections.build(recipe) && !OtherRecipes.build(recipe, command)) {
-            throw new IllegalArgumentException("unknown kind: " + kind);
+        for (Builder builder : BUILDERS) {
+            if (builder.build(recipe, command)) {
+                RECIPES.put(object, recipe);
+                return;
+            }
         }
-        RECIPES.put(object, recipe);
+        throw new IllegalArgumentException("unknown kind: " + kind);
     }
 
     private static Recipe recipe(JsonNode command) {

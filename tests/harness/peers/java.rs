@@ -1,4 +1,4 @@
-//! Compiles the Curator client.
+//! Compiles and starts the peers that are written in Java.
 
 use std::ffi::OsString;
 use std::fs;
@@ -11,26 +11,26 @@ use crate::requirements::{
     INSTALL_HINT, MissingRequirement, find_program, installed, package_file,
 };
 
-pub(super) fn peer_command() -> Result<Command, MissingRequirement> {
-    let mut class_path = library_path()?;
-    let classes = compile_classes(
-        &find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?,
-        &class_path,
-    )
-    .map_err(|error| {
-        MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT)
-    })?;
+/// Runs the class `main`, compiled from these folders of `peers/`.
+pub(super) fn peer_command(
+    main: &str,
+    folders: &[&str],
+    mut class_path: OsString,
+) -> Result<Command, MissingRequirement> {
+    let javac = find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?;
+    let classes = compile_classes(&javac, folders, &class_path)
+        .map_err(|error| MissingRequirement::new(format!("{main} ({error})"), INSTALL_HINT))?;
 
     class_path.push(":");
     class_path.push(classes);
     let mut command = java_command(&class_path)?;
     command.args([
-        "-Xmx192m",
+        "-Xmx512m",
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
         "-XX:-UsePerfData",
     ]);
-    command.arg("CuratorPeer");
+    command.arg(main);
     Ok(command)
 }
 
@@ -51,10 +51,13 @@ fn find_java_tool(name: &str, variable: &str) -> Result<PathBuf, MissingRequirem
 
 /// Returns the directory of the compiled classes. Its name contains a hash of the sources, and it is moved into place
 /// when complete, because several tests may compile at the same time.
-fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
-    let mut sources = fs::read_dir(package_file("peers/curator"))?
-        .map(|entry| entry.map(|entry| entry.path()))
-        .collect::<io::Result<Vec<_>>>()?;
+fn compile_classes(javac: &Path, folders: &[&str], libraries: &OsString) -> io::Result<PathBuf> {
+    let mut sources = Vec::new();
+    for folder in folders {
+        for entry in fs::read_dir(package_file("peers").join(folder))? {
+            sources.push(entry?.path());
+        }
+    }
     sources.retain(|path| {
         path.extension()
             .is_some_and(|extension| extension == "java")
@@ -72,16 +75,16 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
         .parent()
         .and_then(Path::parent)
         .ok_or(io::ErrorKind::NotFound)?;
-    let classes = profile.join(format!("curator-peer-{:016x}", hasher.finish()));
+    let classes = profile.join(format!("java-peer-{:016x}", hasher.finish()));
     if classes.is_dir() {
         return Ok(classes);
     }
 
     let temporary = tempfile::Builder::new()
-        .prefix("curator-peer-")
+        .prefix("java-peer-")
         .tempdir_in(profile)?;
     let output = Command::new(javac)
-        .args(["-nowarn", "-d"])
+        .args(["-nowarn", "-proc:none", "-d"])
         .arg(temporary.path())
         .arg("-cp")
         .arg(libraries)
@@ -100,13 +103,18 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     }
 }
 
-pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
+pub(crate) fn curator_class_path() -> Result<OsString, MissingRequirement> {
     if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_CLASSPATH").filter(|path| !path.is_empty())
     {
         return Ok(path);
     }
 
-    let jars = installed("curator/lib");
+    maven_class_path("curator")
+}
+
+/// The jars of a pom in `jars/`.
+pub(super) fn maven_class_path(pom: &str) -> Result<OsString, MissingRequirement> {
+    let jars = installed(pom).join("lib");
     let entries = fs::read_dir(&jars)
         .map_err(|_| MissingRequirement::new(jars.display().to_string(), INSTALL_HINT))?;
 

@@ -1,0 +1,6 @@
+//! `make test-programs`: real programs run beside the console, healthy and with faults. Their own answers are the truth, and each
+//! test prints the console's false alarms and missed faults.
+
+mod judge;
+mod libraries;
+mod solr;
