@@ -89,7 +89,7 @@ pub struct QueueHistory {
     pub column_ms: u64,
     /// The highest number of items.
     pub depth: Vec<Option<f64>>,
-    /// The highest age of the oldest item. 0 while the queue is empty.
+    /// The highest age of the oldest item that a sample confirms. 0 while the queue is empty.
     pub oldest_ms: Vec<Option<f64>>,
     /// New items per second, on average.
     pub in_rate: Vec<Option<f64>>,

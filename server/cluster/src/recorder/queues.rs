@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use rusqlite::params;
 use serde::Deserialize;
 use zooscope_protocol::history::{QueueHistory, RecordingGap};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
@@ -11,8 +10,7 @@ use zooscope_system::storage::open_read_only;
 use super::{Recorder, unless_damaged};
 
 const MAX_COLUMNS: u64 = 120;
-/// The interval of the samples.
-const MIN_COLUMN_MS: u64 = 10_000;
+const SAMPLE_INTERVAL_MS: u64 = 10_000;
 
 /// The fields of a recorded `Queue` that charts show.
 #[derive(Debug, Deserialize)]
@@ -84,7 +82,7 @@ impl QueueColumns {
         // Earlier times could overflow.
         let from = from.max(Timestamp(0));
         let span_ms = from.millis_until(to);
-        let column_ms = span_ms.div_ceil(MAX_COLUMNS).max(MIN_COLUMN_MS);
+        let column_ms = span_ms.div_ceil(MAX_COLUMNS).max(SAMPLE_INTERVAL_MS);
         let count = usize::try_from(span_ms.div_ceil(column_ms)).unwrap_or_default();
 
         Self {
@@ -104,32 +102,37 @@ impl QueueColumns {
         until: Timestamp,
     ) -> rusqlite::Result<()> {
         let file = open_read_only(file)?;
-        let sql = "SELECT at, sample FROM queue_sample WHERE queue = (SELECT id FROM value WHERE value = ?) AND at < ? ORDER BY rowid";
+        let sql = "SELECT at, sample FROM queue_sample WHERE queue = (SELECT id FROM value WHERE value = ?) ORDER BY rowid";
         let mut statement = file.prepare(sql)?;
-        let mut rows = statement.query(params![queue.as_str().as_bytes(), self.to.0])?;
+        let mut rows = statement.query([queue.as_str().as_bytes()])?;
 
         // The text is `None` while the queue does not exist.
         let mut since = self.from;
         let mut text: Option<String> = None;
         while let Some(row) = rows.next()? {
             let at = Timestamp(row.get(0)?);
-            self.add(text.as_deref(), since, at);
+            let next: Option<String> = row.get(1)?;
+            self.add(text.as_deref(), since, at, next.as_deref());
+            if at >= self.to {
+                return Ok(());
+            }
+
             since = at;
-            text = row.get(1)?;
+            text = next;
         }
 
-        self.add(text.as_deref(), since, until);
+        self.add(text.as_deref(), since, until, None);
         Ok(())
     }
 
-    /// Adds a sample for the recorded parts of a time.
-    fn add(&mut self, text: Option<&str>, since: Timestamp, until: Timestamp) {
-        let mut since = since.max(self.from);
-        let until = until.min(self.to);
-        let text = text.filter(|_| since < until);
-        let Some(sample) = text.and_then(|text| serde_json::from_str::<Sample>(text).ok()) else {
+    /// Adds a sample for the recorded parts of the time from `at` until the `next` one.
+    fn add(&mut self, text: Option<&str>, at: Timestamp, next_at: Timestamp, next: Option<&str>) {
+        let mut since = at.max(self.from);
+        let until = next_at.min(self.to);
+        let Some(sample) = text.filter(|_| since < until).and_then(Sample::parse) else {
             return;
         };
+        let oldest_seen = sample.oldest_last_seen(at, next_at, next.and_then(Sample::parse));
 
         let mut parts = Vec::new();
         for gap in &self.gaps {
@@ -144,11 +147,17 @@ impl QueueColumns {
         parts.push((since, until));
 
         for (since, until) in parts {
-            self.add_part(&sample, since, until);
+            self.add_part(&sample, oldest_seen, since, until);
         }
     }
 
-    fn add_part(&mut self, sample: &Sample, mut since: Timestamp, until: Timestamp) {
+    fn add_part(
+        &mut self,
+        sample: &Sample,
+        oldest_seen: Timestamp,
+        mut since: Timestamp,
+        until: Timestamp,
+    ) {
         while since < until {
             let offset = self.from.millis_until(since);
             let millis = (self.column_ms - offset % self.column_ms).min(since.millis_until(until));
@@ -158,7 +167,9 @@ impl QueueColumns {
                 return;
             };
 
-            let age = sample.oldest.map(|oldest| oldest.millis_until(end));
+            let age = sample
+                .oldest
+                .map(|oldest| oldest.millis_until(end.min(oldest_seen)));
             let age = age.or((sample.depth == 0).then_some(0));
             column.depth = column.depth.max(Some(sample.depth.into()));
             column.oldest_ms = column.oldest_ms.max(age);
@@ -182,6 +193,28 @@ impl QueueColumns {
             out_rate: values(|column| column.out_rate.value()),
             consumers: values(|column| Some(column.consumers? as f64)),
             gaps: self.gaps,
+        }
+    }
+}
+
+impl Sample {
+    fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
+    /// The last time at which its oldest item is known to have been in the queue. The item ages only until then.
+    fn oldest_last_seen(&self, at: Timestamp, next_at: Timestamp, next: Option<Self>) -> Timestamp {
+        if next.is_some_and(|next| next.oldest == self.oldest) {
+            return next_at;
+        }
+
+        // A queue gets no sample while it does not change. But a moving one may have been skipped, if many others moved, too.
+        let is_moving = self.out_rate.is_some_and(|rate| rate > 0.0);
+        let previous_round = Timestamp(next_at.0.saturating_sub_unsigned(SAMPLE_INTERVAL_MS));
+        if is_moving {
+            at
+        } else {
+            at.max(previous_round)
         }
     }
 }

@@ -230,7 +230,7 @@ fn queue_columns_keep_peaks_and_leave_gaps_empty() {
     assert_eq!(history.depth, [Some(9.0), None, Some(2.0), Some(0.0), None]);
     assert_eq!(
         history.oldest_ms,
-        [Some(19_000.0), None, Some(39_000.0), Some(0.0), None]
+        [Some(19_000.0), None, Some(29_000.0), Some(0.0), None]
     );
     assert_eq!(
         history.in_rate,
@@ -240,6 +240,33 @@ fn queue_columns_keep_peaks_and_leave_gaps_empty() {
 
     let widest = QueueColumns::new(Timestamp(i64::MIN), Timestamp(i64::MAX), Vec::new());
     assert_eq!(widest.finish().depth.len(), 120);
+}
+
+#[test]
+fn item_that_has_left_stops_ageing() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = folder.path().join("000001.db");
+    let mut file = RecordingFile::create(&db, Timestamp(0), None).unwrap();
+    for (at, age) in [(10_000, 2_000), (20_000, 4_000), (50_000, 1_000)] {
+        let queue = Queue {
+            path: path("/q"),
+            depth: 1,
+            oldest: Some(Timestamp(at - age)),
+            out_rate: Some(1.0),
+            ..Queue::default()
+        };
+        file.add_sample(&queue.path, Timestamp(at), Some(&queue))
+            .unwrap();
+    }
+    file.commit(Timestamp(60_000)).unwrap();
+
+    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(60_000), Vec::new());
+    columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
+
+    assert_eq!(
+        columns.finish().oldest_ms,
+        [2_000.0, 4_000.0, 4_000.0, 4_000.0, 1_000.0].map(Some)
+    );
 }
 
 fn missed(at: i64, count: u32) -> MissedCount {
