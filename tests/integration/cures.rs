@@ -5,9 +5,7 @@ use std::time::Duration;
 use harness::lock_fixture::wait_for_cure;
 use harness::lock_fixture::{clause_codes, release_action};
 use harness::waits::wait_for_finding;
-use harness::zookeeper::{
-    self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, create_sequential, kazoo_contender, options,
-};
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential, options};
 use harness::{Fixture, ObjectState, TIMEOUT};
 use serde_json::json;
 use zookeeper_client::EventType;
@@ -118,11 +116,13 @@ async fn stuck_locks_without_a_queue_are_found() {
 
     kazoo.hold_lock("holder", "/wanted").await;
     kazoo.hold_lock("alone", "/quiet").await;
+    kazoo
+        .create_client("cron", "Lock", "/wanted", json!({}))
+        .await;
     let try_lock = async {
-        for number in 1.. {
-            let path = format!("/wanted/{}", kazoo_contender(number));
-            client.create(&path, b"", &EPHEMERAL).await.unwrap();
-            client.delete(&path, None).await.unwrap();
+        loop {
+            let reply = kazoo.command(json!({"do": "try", "object": "cron"})).await;
+            assert_eq!(reply["acquired"], false);
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };

@@ -83,6 +83,8 @@ def execute(command):
     if verb == "acquire":
         recipe.acquire()
         return {}
+    if verb == "try":
+        return {"acquired": recipe.try_once()}
     if verb == "turns":
         SETTLED.clear()
         recipe.turns(command["hold_ms"] / 1000, command["rest_ms"] / 1000)

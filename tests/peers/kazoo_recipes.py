@@ -138,6 +138,9 @@ class Contender(Recipe):
         self.state = "idle"
         return result
 
+    def try_once(self):
+        return self.inner.acquire(blocking=False)
+
     def turns(self, hold, rest):
         def work():
             while not SETTLED.is_set():

@@ -125,6 +125,8 @@ struct Recipe {
     /// Why the console never acts on it, as a sentence.
     protection: Option<&'static str>,
     release: ReleaseRule,
+    /// Whether its program tries the held lock on a timer, to see if the holder is alive. Failed attempts are then no fault.
+    is_probed: bool,
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
     /// The names that must exist beside the directory.
@@ -208,6 +210,7 @@ impl Recipe {
         layout: "",
         protection: None,
         release: ReleaseRule::UNKNOWN,
+        is_probed: false,
         directory: &[],
         siblings: &[],
         matches: |_| true,

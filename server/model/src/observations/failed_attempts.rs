@@ -1,16 +1,32 @@
-//! Clients that try to acquire a lock and give up. Their znodes are too short-lived to be seen, but the directory counts each deletion.
+//! Clients that try to acquire a lock and give up. Their znodes may be too short-lived to be seen, but the directory counts each deletion.
 
-use zooscope_protocol::{LockKind, LockMode, Timestamp, ZnodePath, Zxid};
+use imbl::ordmap::DiffItem;
+use zooscope_protocol::{LockKind, LockMode, MemberState, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Tenure};
+use crate::catalog::Catalog;
 use crate::holders::HolderRule;
-use crate::members::inner_lock_path;
+use crate::members::{MemberKind, inner_lock_path};
 use crate::recipes::DetectedLock;
 use crate::tree::Tree;
 
 const MIN_ATTEMPTS: u32 = 3;
 /// Closer deletions count as one: a process may end with many waiters, and the mirror may read those of earlier holders late.
 const MIN_INTERVAL_MS: u64 = 1_000;
+/// A waiter that leaves after this long may be a standby that restarts. If it was blocked, its wait had a finding of its own.
+const MIN_STANDBY_MS: u64 = 120_000;
+/// A Curator client that gets its lease at once also looks like a waiter, for a few milliseconds.
+const MIN_LEASE_WAIT_MS: u64 = 500;
+/// The holders of a semaphore are compared in each change.
+const MAX_HOLDERS: usize = 100;
+
+/// What proves that an attempt has failed.
+enum Evidence {
+    /// Any deletion in this directory, because no other contender can acquire the lock.
+    Deletions(ZnodePath),
+    /// A waiter that was seen and has left. The counters also include short successes: of another reader, or at a free lease.
+    SeenWaiters { min_wait_ms: u64 },
+}
 
 /// The contenders that have left during one tenure without holding.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,10 +59,20 @@ impl FailedAttempts {
         let known =
             known.filter(|known| known.holder == tenure.holder && known.czxid == tenure.czxid);
         let lock = change.catalog.locks.get(path)?;
-        let deleted = deletions(&queue_of_full_lock(path, lock, change)?, change)?;
+        let evidence = evidence(path, lock, change)?;
+
+        let waits = ended_waits_ms(path, change);
+        if waits.iter().any(|wait| *wait >= MIN_STANDBY_MS) {
+            return None;
+        }
+
+        let has_failed = match evidence {
+            Evidence::Deletions(directory) => deletions(&directory, change)? > 0,
+            Evidence::SeenWaiters { min_wait_ms } => waits.iter().any(|wait| *wait >= min_wait_ms),
+        };
         let is_too_close =
             known.is_some_and(|known| known.last.millis_until(change.at) < MIN_INTERVAL_MS);
-        if deleted == 0 || is_too_close {
+        if !has_failed || is_too_close {
             return known.cloned();
         }
 
@@ -77,29 +103,104 @@ impl FailedAttempts {
     }
 }
 
-/// The directory in which contenders queue. `None` unless each one that has left it in this change has failed.
-///
-/// Beside a reader, and in a Curator semaphore, the counters cannot tell a failure from a short success.
-fn queue_of_full_lock(
-    path: &ZnodePath,
-    lock: &DetectedLock,
-    change: &Change<'_>,
-) -> Option<ZnodePath> {
-    let directory = change.catalog.directory(change.tree, path)?;
-    if lock.rule == HolderRule::KazooSemaphore {
-        let is_full = lock.counts.held_by >= lock.rule.capacity(&directory)?;
-        let is_unchanged =
-            change.old_tree.get(path)?.stat().cversion == directory.znode.stat().cversion;
-        return inner_lock_path(path).filter(|_| is_full && is_unchanged);
-    }
-
-    let is_lock = matches!(lock.kind, LockKind::Mutex | LockKind::ReadWrite);
-    if !is_lock || !lock.rule.has_queue() || lock.counts.held_by != 1 {
+/// `None` if failed attempts leave no trace or are no fault, and if a semaphore has room or has changed hands.
+fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Option<Evidence> {
+    let is_lock = matches!(
+        lock.kind,
+        LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
+    );
+    if !is_lock || lock.recipe.is_probed {
         return None;
     }
 
-    let holder = lock.rule.holders(&directory, 1).pop()?;
-    (holder.mode != LockMode::Read).then(|| path.clone())
+    let directory = change.catalog.directory(change.tree, path)?;
+    let holder = || lock.rule.holders(&directory, 1).pop();
+    let is_full = || {
+        lock.capacity
+            .is_some_and(|capacity| lock.counts.held_by >= capacity)
+    };
+    let own_deletions = || Evidence::Deletions(path.clone());
+
+    match lock.rule {
+        HolderRule::First { .. } => Some(own_deletions()),
+        HolderRule::SeveralLibraries if lock.counts.held_by != 1 => None,
+        HolderRule::SeveralLibraries | HolderRule::ReadWrite { .. } => match holder()?.mode {
+            LockMode::Read => Some(Evidence::SeenWaiters { min_wait_ms: 0 }),
+            _ => Some(own_deletions()),
+        },
+        // `SEMI_SHARED` admits readers.
+        HolderRule::All(MemberKind::HiveLock) => {
+            let is_exclusive = holder()?.name.starts_with("LOCK-EXCLUSIVE-");
+            is_exclusive.then(own_deletions)
+        }
+        HolderRule::FirstFew { .. } => {
+            (is_full() && has_same_holders(path, change)).then(own_deletions)
+        }
+        HolderRule::KazooSemaphore => {
+            let is_unchanged =
+                change.old_tree.get(path)?.stat().cversion == directory.znode.stat().cversion;
+            let queue = inner_lock_path(path).filter(|_| is_full() && is_unchanged)?;
+            Some(Evidence::Deletions(queue))
+        }
+        // Its capacity is not stored, and each attempt creates a lease.
+        HolderRule::CuratorSemaphore => {
+            has_same_holders(path, change).then_some(Evidence::SeenWaiters {
+                min_wait_ms: MIN_LEASE_WAIT_MS,
+            })
+        }
+        // A failed `create` leaves no trace, or the number of holders is unknown.
+        HolderRule::Znode { .. }
+        | HolderRule::Child { .. }
+        | HolderRule::Listed
+        | HolderRule::All(_)
+        | HolderRule::Group(_)
+        | HolderRule::Barrier(_) => None,
+    }
+}
+
+fn has_same_holders(path: &ZnodePath, change: &Change<'_>) -> bool {
+    let holders = |catalog: &Catalog, tree: &Tree| {
+        let lock = catalog.locks.get(path)?;
+        let directory = catalog.directory(tree, path)?;
+        let is_small = lock.counts.held_by as usize <= MAX_HOLDERS;
+        is_small.then(|| lock.rule.holders(&directory, MAX_HOLDERS))
+    };
+
+    holders(change.old_catalog, change.old_tree)
+        .is_some_and(|before| Some(before) == holders(change.catalog, change.tree))
+}
+
+/// How long each waiter had waited whose znode was deleted in this change.
+fn ended_waits_ms(path: &ZnodePath, change: &Change<'_>) -> Vec<u64> {
+    let lock = change.old_catalog.locks.get(path);
+    let Some(lock) = lock.filter(|lock| lock.counts.waiter_count > 0) else {
+        return Vec::new();
+    };
+    let Some(directory) = change.old_catalog.directory(change.old_tree, path) else {
+        return Vec::new();
+    };
+
+    let parts = lock.rule.directories(path);
+    let deleted = parts.iter().flat_map(|part| deleted_children(part, change));
+    let members = deleted.filter_map(|znode| lock.rule.member(&directory, &znode));
+    let waiters = members.filter(|member| member.state != MemberState::Holding);
+    waiters
+        .map(|waiter| waiter.created.millis_until(change.at))
+        .collect()
+}
+
+fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath> {
+    let before = change.old_tree.get(directory);
+    let Some((before, after)) = before.zip(change.tree.get(directory)) else {
+        return Vec::new();
+    };
+
+    let differences = before.child_map().diff(after.child_map());
+    let deleted = differences.filter_map(|difference| match difference {
+        DiffItem::Remove(name, _) => directory.child(name).ok(),
+        DiffItem::Add(..) | DiffItem::Update { .. } => None,
+    });
+    deleted.collect()
 }
 
 /// How many children were deleted in a change. `None` if the directory was created in it.

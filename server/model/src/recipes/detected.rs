@@ -34,6 +34,8 @@ pub(crate) struct DetectedRecipe {
     pub(crate) protection: Option<&'static str>,
     /// The name of the system that owns it.
     pub(crate) system: Option<&'static str>,
+    /// See [`Recipe::is_probed`].
+    pub(crate) is_probed: bool,
     layout: &'static str,
 }
 
@@ -93,6 +95,7 @@ impl DetectedRecipe {
         let &Recipe {
             names,
             protection,
+            is_probed,
             layout,
             ..
         } = recipe;
@@ -113,6 +116,7 @@ impl DetectedRecipe {
             confidence,
             protection,
             system: None,
+            is_probed,
             layout,
         }
     }

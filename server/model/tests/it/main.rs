@@ -8,6 +8,7 @@ mod children;
 mod compare;
 mod dead_letters;
 mod declared;
+mod failed_attempts;
 mod findings;
 mod fixture;
 mod foreign_children;

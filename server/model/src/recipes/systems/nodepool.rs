@@ -70,6 +70,7 @@ const REQUESTS: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
+/// `CleanupWorker._cleanupLostRequests` tries the lock of each pending request.
 const REQUEST_LOCK: Recipe = Recipe {
     names: &["nodepool.RequestLock", "kazoo.Lock"],
     structure: Structure::mutex(MemberKind::KazooLock),
@@ -78,6 +79,7 @@ const REQUEST_LOCK: Recipe = Recipe {
         "It shows Nodepool that a launcher works on a request. Without it, another launcher may serve the same request. Restart the \
          launcher instead.",
     ),
+    is_probed: true,
     ..Recipe::DEFAULT
 };
 
