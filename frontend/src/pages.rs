@@ -37,9 +37,9 @@ use zooscope_protocol::finding::Figure;
 use zooscope_protocol::{Lock, Member, Queue, Timestamp};
 
 use crate::components::{
-    elapsed_with_level, figure_level, lock_level, lower_bound_sign, sparkline,
+    elapsed_with_level, figure_level, lock_level, lower_bound_sign, sparkline, text_of,
 };
-use crate::format::Level;
+use crate::format::{Level, format_rate};
 use crate::pages::list::Row;
 
 fn time_held(lock: Row<Lock>) -> AnyView {
@@ -78,6 +78,24 @@ fn oldest_item_age(queue: Row<Queue>) -> AnyView {
     let level = |queue: &Queue| figure_level(&queue.findings, Figure::OldestItem);
     let level = move || queue.read().as_ref().map_or(Level::Ok, level);
     elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
+}
+
+/// The rate is an average, which hides that consumers have stopped.
+fn out_rate(queue: Row<Queue>) -> AnyView {
+    let is_stalled = Memo::new(move |_| {
+        let queue = queue.read();
+        queue
+            .as_ref()
+            .is_some_and(|queue| queue.stalled_since.is_some())
+    });
+    let hint = move || {
+        is_stalled
+            .get()
+            .then_some("No item has left for at least 10 seconds")
+    };
+    let rate = text_of(queue, |queue| format_rate(queue.out_rate));
+
+    view! { <span class:quiet=is_stalled title=hint>{rate}</span> }.into_any()
 }
 
 fn depth_trend(queue: Row<Queue>) -> AnyView {

@@ -17,7 +17,7 @@ use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
 use crate::pages::queue_charts::depth_chart;
-use crate::pages::{events, oldest_item_age};
+use crate::pages::{events, oldest_item_age, out_rate};
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, History, OpenProblems, shows_files, use_view};
 use crate::text;
@@ -170,8 +170,8 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
         ("o-who", "Problem"),
         ("o-count right", "Items"),
         ("o-time right", "Oldest item"),
-        ("o-rate right", "In/s"),
-        ("o-rate right", "Out/s"),
+        ("o-rate right", "In/s, 1 min"),
+        ("o-rate right", "Out/s, 1 min"),
     ];
 
     let router = expect_context::<Router>();
@@ -266,7 +266,7 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
             </td>
             <td class="right" data-label="Oldest item">{oldest_item_age(queue)}</td>
             <td class="right num" data-label="In/s">{text_of(queue, |queue| format_rate(queue.in_rate))}</td>
-            <td class="right num" data-label="Out/s">{text_of(queue, |queue| format_rate(queue.out_rate))}</td>
+            <td class="right num" data-label="Out/s">{out_rate(queue)}</td>
         </tr>
     }
     .into_any()

@@ -231,14 +231,19 @@ fn empty_queue(is_dead_letter_queue: bool) -> AnyView {
 }
 
 fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
+    // The average of a minute hides that consumers have stopped.
+    let stalled_since = move || queue.read().as_ref()?.stalled_since;
+    let stall = move || figure("Nothing out for", None, elapsed(stalled_since));
+
     view! {
         <dl class="figures">
             {figure("Depth", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
             {figure("Oldest", None, oldest_item_age(queue))}
-            {figure("In/s", None, text_of(queue, |queue| format_rate(queue.in_rate)))}
-            {figure("Out/s", None, text_of(queue, |queue| format_rate(queue.out_rate)))}
+            {figure("In/s, last minute", None, text_of(queue, |queue| format_rate(queue.in_rate)))}
+            {figure("Out/s, last minute", None, text_of(queue, |queue| format_rate(queue.out_rate)))}
             {figure("In flight", None, text_of(queue, |queue| format_optional_count(queue.in_flight)))}
             {figure("Consumers", None, text_of(queue, |queue| format_optional_count(queue.consumers)))}
+            {when(move || stalled_since().is_some(), stall)}
         </dl>
     }
 }
@@ -552,6 +557,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
                     type="button"
                     class="icon-button"
                     aria-label="Close"
+                    data-key="Escape"
                     on:click=move |_| router.set_query("item", "")
                 >
                     {icon(Icon::CLOSE)}

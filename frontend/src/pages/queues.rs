@@ -11,7 +11,7 @@ use crate::components::{
 use crate::format::{Level, format_number, format_rate, recipe_title};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
 use crate::pages::queue::{format_optional_count, queue_page};
-use crate::pages::{depth_trend, oldest_item_age};
+use crate::pages::{depth_trend, oldest_item_age, out_rate};
 use crate::router::Page;
 use crate::text;
 
@@ -20,6 +20,8 @@ const SORTS: [(QueueSort, &str, &str); 3] = [
     (QueueSort::Depth, "depth", "Most items"),
     (QueueSort::Path, "path", "Path"),
 ];
+
+const RATE_HINT: &str = "The average of the last minute";
 
 const COLUMNS: &[Column<Row<Queue>>] = &[
     Column::untitled("c-sev", "Findings", |queue| {
@@ -54,14 +56,14 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
     .narrow("", " items"),
     Column::new("c-trend", "Last 5 min", depth_trend),
     Column::new("c-oldest right", "Oldest", oldest_item_age).narrow("oldest ", ""),
-    Column::new("c-in right num", "In/s", |queue: Row<Queue>| {
+    Column::new("c-in right num", "In/s, 1 min", |queue: Row<Queue>| {
         text_of(queue, |queue| format_rate(queue.in_rate)).into_any()
     })
+    .hint(RATE_HINT)
     .narrow("in/s ", ""),
-    Column::new("c-out right num", "Out/s", |queue: Row<Queue>| {
-        text_of(queue, |queue| format_rate(queue.out_rate)).into_any()
-    })
-    .narrow("out/s ", ""),
+    Column::new("c-out right num", "Out/s, 1 min", out_rate)
+        .hint(RATE_HINT)
+        .narrow("out/s ", " (1 min)"),
     Column::new("c-flight right num", "In flight", |queue| {
         highlighted(queue, |queue| format_optional_count(queue.in_flight))
     }),

@@ -159,6 +159,7 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::LeaseRuns => "lease is valid",
         FindingCode::LeftOverDirectories => "leftover directories",
         FindingCode::ListSize => "too many children",
+        FindingCode::QueueGrows => "grows steadily",
         FindingCode::NoConsumer => "no consumer",
         FindingCode::NoLeader => "alive without a leader",
         FindingCode::BlockedQueue => "blocked by a host",

@@ -41,6 +41,7 @@ const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
     queues::taken_orphan,
     queues::no_consumer,
     queues::stuck_head,
+    queues::queue_grows,
     queues::taken_long,
     queues::poison_loop,
     systems::lasting_symptoms,

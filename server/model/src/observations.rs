@@ -19,11 +19,13 @@ use crate::{saturating_u32, set_entry};
 mod failed_attempts;
 mod holds;
 mod missing_sessions;
+mod queue_growth;
 mod returning_items;
 
 pub(crate) use failed_attempts::FailedAttempts;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
+use queue_growth::QueueGrowth;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
 /// A clone costs a few pointers.
@@ -80,6 +82,7 @@ pub(crate) struct QueueFlow {
     pub(crate) trend: Vec<u32>,
     /// When items stopped leaving the non-empty queue.
     pub(crate) stalled_since: Option<Timestamp>,
+    pub(crate) growth: QueueGrowth,
     head: Option<HeadItem>,
 }
 
@@ -94,10 +97,16 @@ struct HeadItem {
 
 /// The counters of a directory at a time.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Sample {
-    at: Timestamp,
-    created: u32,
-    deleted: u32,
+pub(crate) struct Sample {
+    pub(crate) at: Timestamp,
+    pub(crate) created: u32,
+    pub(crate) deleted: u32,
+}
+
+impl Sample {
+    fn depth(self) -> u32 {
+        self.created.saturating_sub(self.deleted)
+    }
 }
 
 /// A step from one revision to the next.
@@ -310,8 +319,8 @@ impl Observations {
         self.symptoms = Arc::new(observed);
     }
 
-    /// Called once a second.
-    pub(crate) fn tick(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp) {
+    /// Called once a second. `growing_s` is the threshold for the growth of queues.
+    pub(crate) fn tick(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp, growing_s: u64) {
         for (path, attempts) in &self.failed_attempts.clone() {
             if attempts.have_stopped(at) {
                 self.failed_attempts.remove(path);
@@ -326,7 +335,7 @@ impl Observations {
 
         for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
             let flow = Arc::make_mut(self.flows.entry(path.clone()).or_default());
-            flow.take_sample(queue, tree, at);
+            flow.take_sample(queue, tree, at, growing_s);
             flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
         }
 
@@ -427,7 +436,7 @@ impl QueueFlow {
         }
     }
 
-    fn take_sample(&mut self, queue: &DetectedQueue, tree: &Tree, at: Timestamp) {
+    fn take_sample(&mut self, queue: &DetectedQueue, tree: &Tree, at: Timestamp, growing_s: u64) {
         let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
             return;
         };
@@ -444,6 +453,9 @@ impl QueueFlow {
             created: stat.children_created(),
             deleted: stat.children_deleted(),
         };
+        let previous = self.samples.back();
+        let has_left = previous.is_some_and(|previous| previous.deleted != sample.deleted);
+        self.growth.update(sample, has_left, growing_s);
         self.samples.push_back(sample);
 
         let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
@@ -455,6 +467,7 @@ impl QueueFlow {
         if self.counts_claims {
             self.in_rate = None;
             self.out_rate = None;
+            self.growth = QueueGrowth::default();
         } else if let Some(first) = self.samples.front().filter(|first| first.at < at) {
             let seconds = first.at.millis_until(at) as f64 / 1_000.0;
             // Two decimals, so a constant rate does not change all the time.

@@ -132,7 +132,9 @@ impl Revision {
 
         let mut next = self.successor(at);
         next.state.observations.observe_symptoms(symptoms, at);
-        next.state.observations.tick(&self.catalog, &self.tree, at);
+        next.state
+            .observations
+            .tick(&self.catalog, &self.tree, at, self.thresholds.growing);
         if !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }

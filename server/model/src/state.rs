@@ -50,6 +50,8 @@ pub struct Thresholds {
     pub waiting: SeverityLevels,
     /// How long no item leaves a queue, or its first item stays while others leave.
     pub queue: u64,
+    /// How long a queue grows steadily although items leave it.
+    pub growing: u64,
     /// How long a consumer has an item.
     pub taken: u64,
     /// How many times an item comes back within ten minutes.
@@ -87,6 +89,7 @@ impl Default for Thresholds {
                 critical: 60,
             },
             queue: 300,
+            growing: 600,
             taken: 300,
             returns: 5,
             leader_changes: 10,

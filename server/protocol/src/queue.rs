@@ -31,6 +31,8 @@ pub struct Queue {
     pub in_rate: Option<f64>,
     /// Removed items per second over the last minute.
     pub out_rate: Option<f64>,
+    /// Since when no item has left although there are some. `None` for the first ten seconds, and for dead letters.
+    pub stalled_since: Option<Timestamp>,
     /// The number of sessions that have taken items. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
     /// The last 60 depths, one for every five seconds, the newest last.

@@ -266,7 +266,15 @@ fn queues(page: Page<QueueBody>) -> String {
     };
 
     table(
-        ["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"],
+        [
+            "QUEUE",
+            "KIND",
+            "ITEMS",
+            "TAKEN",
+            "OLDEST",
+            "IN/S (1 MIN)",
+            "OUT/S (1 MIN)",
+        ],
         page.items.into_iter().map(row),
     )
 }

@@ -120,6 +120,7 @@ pub(super) struct ThresholdsTable {
     held_s: Option<[u64; 3]>,
     waiting_s: Option<[u64; 3]>,
     queue_s: Option<u64>,
+    growing_s: Option<u64>,
     taken_s: Option<u64>,
     returns: Option<u32>,
     leader_changes: Option<u32>,
@@ -144,6 +145,7 @@ impl ThresholdsTable {
                 .waiting_s
                 .map_or(Ok(default.waiting), |waiting| levels("waiting_s", waiting))?,
             queue: seconds("queue_s", self.queue_s.unwrap_or(default.queue))?,
+            growing: seconds("growing_s", self.growing_s.unwrap_or(default.growing))?,
             taken: seconds("taken_s", self.taken_s.unwrap_or(default.taken))?,
             returns,
             leader_changes,

@@ -1,4 +1,4 @@
-//! Stalled queues, items that are taken for too long, and poison items.
+//! Stalled and growing queues, items that are taken for too long, and poison items.
 
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::{ConsumerActivity, ItemClaim, Period, RetryEvidence};
@@ -135,6 +135,31 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
         };
         let severity = stall_severity(queue);
         found.push(queue_finding(path, fact, severity, vec![item.path]));
+    }
+}
+
+pub(super) fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue, flow) in queues_with_work(state) {
+        let Some((first, last)) = flow.growth.steady() else {
+            continue;
+        };
+
+        // A stalled queue has findings of its own, and items that are not due yet are no backlog.
+        let is_stalled = flow
+            .stalled_since
+            .is_some_and(|since| is_past_threshold(state, since));
+        if is_stalled || first_due(state, queue).is_none() {
+            continue;
+        }
+
+        let fact = FindingFact::QueueGrows {
+            since: first.at,
+            until: last.at,
+            added: last.created.wrapping_sub(first.created),
+            removed: last.deleted.wrapping_sub(first.deleted),
+            protection: queue.recipe.protection.map(Verbatim::new),
+        };
+        found.push(queue_finding(path, fact, stall_severity(queue), Vec::new()));
     }
 }
 

@@ -6,7 +6,7 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
-use zooscope_protocol::{Item, Queue, ZnodePath};
+use zooscope_protocol::{Item, Queue, QueueKind, ZnodePath};
 
 use super::Query;
 use super::list::{ListPosition, page};
@@ -15,6 +15,9 @@ use crate::recipes::DetectedQueue;
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::{Name, Tree, Znode};
+
+/// Shorter pauses are the ordinary time between two items.
+const MIN_STALL_S: u64 = 10;
 
 impl Query for QueuesQuery<'_> {
     type Answer = ListPage<Queue>;
@@ -67,6 +70,10 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         .get(path)
         .filter(|_| !has_hidden);
 
+    let stalled_since = flow.and_then(|flow| flow.stalled_since).filter(|since| {
+        queue.kind != QueueKind::DeadLetter && revision.seconds_since(*since) >= MIN_STALL_S
+    });
+
     Some(Queue {
         path: path.clone(),
         kind: queue.kind,
@@ -77,6 +84,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         oldest: queue.oldest.filter(|_| !has_hidden),
         in_rate: flow.and_then(|flow| flow.in_rate),
         out_rate: flow.and_then(|flow| flow.out_rate),
+        stalled_since,
         consumers: queue.taken_items.consumers.filter(|_| !has_hidden),
         system: queue.recipe.system.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),

@@ -21,6 +21,7 @@ mod lock_plans;
 mod missed_contenders;
 mod private_members;
 mod properties;
+mod queue_growth;
 mod queue_rates;
 mod recognition;
 mod recorder;

@@ -174,6 +174,18 @@ fact!(
             since: Timestamp,
             cure: Verbatim,
         },
+        /// More items arrive than consumers take, so the queue grows steadily.
+        QueueGrows {
+            since: Timestamp,
+            /// The end of the last measurement.
+            until: Timestamp,
+            /// The number of items that arrived between these two times.
+            added: u32,
+            /// The number of items that left between them.
+            removed: u32,
+            /// Why the queue should be left alone, if it belongs to another system.
+            protection: Option<Verbatim>,
+        },
         /// A voting server is out, and the loss of one more ends the quorum.
         QuorumAtRisk { available: u32, voters: u32 },
         /// A subtree uses at least 90 % of its quota.

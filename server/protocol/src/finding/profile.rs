@@ -99,6 +99,7 @@ impl FindingCode {
             Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,     Some(Release),    None),
             Self::PredecessorGone =>        (ExplainsStall,     Reports,  None,             None),
             Self::PublishedLeaderDiffers => (DoubtsHolders,     Tree,     None,             None),
+            Self::QueueGrows =>             (Fault,             Tree,     None,             None),
             Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble, None,             None),
             Self::QuotaNearlyFull =>        (Fault,             Ensemble, None,             None),
             Self::ReleasedHolderAlive =>    (Fault,             Reports,  Some(Dismiss),    None),

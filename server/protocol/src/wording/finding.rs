@@ -45,6 +45,7 @@ impl Wording for FindingFact {
             Self::PossiblyAbandoned { lease, holder_name, since } => possibly_abandoned(lease, holder_name.as_ref(), *since),
             Self::PredecessorGone { waiter, znode, watched } => predecessor_gone(waiter, znode, watched),
             Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, cure } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, cure),
+            Self::QueueGrows { since, until, added, removed, protection } => queue_grows(*since, *until, *added, *removed, protection.as_ref()),
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
             Self::ReleasedHolderAlive { lock, kind, holder, address, released, is_confirmed } => released_holder(lock, *kind, holder, address.as_ref(), *released, *is_confirmed),
@@ -119,6 +120,7 @@ impl FindingCode {
                 "leader that is not the first candidate",
                 "leaders that are not the first candidate",
             ),
+            Self::QueueGrows => ("growing queue", "growing queues"),
             Self::QuorumAtRisk => ("quorum at risk", "quorums at risk"),
             Self::QuotaNearlyFull => ("nearly full quota", "nearly full quotas"),
             Self::ReleasedHolderAlive => (
@@ -521,6 +523,42 @@ fn no_consumer(
         "No item has left this queue since {since:#}, and there is no sign of a consumer. The first item is {}, created at {created:#}. {advice}",
         first_item.name()
     )
+}
+
+fn queue_grows(
+    since: Timestamp,
+    until: Timestamp,
+    added: u32,
+    removed: u32,
+    protection: Option<&Verbatim>,
+) -> String {
+    let advice = protection.map_or(
+        "Add consumers, or find out why they are slow.",
+        Verbatim::text,
+    );
+
+    format!(
+        "Grows by {}. That is the average since {since:#}. {advice}",
+        growth_rate(since.millis_until(until), added, removed)
+    )
+}
+
+/// `6 a minute: 60 in, 54 out`, with a longer unit if the growth is slow.
+pub(super) fn growth_rate(millis: u64, added: u32, removed: u32) -> String {
+    const DAY: (&str, u64) = ("a day", 86_400_000);
+    const UNITS: [(&str, u64); 2] = [("a minute", 60_000), ("an hour", 3_600_000)];
+
+    let millis = millis.max(1);
+    let rate = |count: u32, unit_ms: u64| (u64::from(count) * unit_ms + millis / 2) / millis;
+    let surplus = added.saturating_sub(removed);
+    let mut units = UNITS.into_iter();
+    let unit = units.find(|(_, unit_ms)| rate(surplus, *unit_ms) >= 2);
+    let (unit, unit_ms) = unit.unwrap_or(DAY);
+
+    // Rounding all three numbers would make them disagree.
+    let growth = rate(surplus, unit_ms);
+    let out = rate(removed, unit_ms);
+    format!("{growth} {unit}: {} in, {out} out", out + growth)
 }
 
 fn stuck_head(item: &FactPath, since: Timestamp, protection: Option<&Verbatim>) -> String {

@@ -1,6 +1,7 @@
 //! The titles of problems, and their sentences once they have ended. These have no running clock and give no advice.
 
 use super::counted;
+use super::finding::growth_rate;
 use crate::duration::format_duration;
 use crate::fact::Client;
 use crate::finding::{DeadlockWait, FindingFact};
@@ -131,6 +132,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::PossiblyAbandoned { lease, .. } => format!("The persistent lease {} looked abandoned.", lease.name()),
         Fact::PredecessorGone { waiter, watched, .. } => format!("{} watched {}, which no longer existed.", waiter.label(), watched.name()),
         Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("Session {} acted as the {} of {}, but was not the first candidate.", published.session, role.text(), system.text()),
+        Fact::QueueGrows { since, until, added, removed, .. } => format!("This queue grew by {}.", growth_rate(since.millis_until(*until), *added, *removed)),
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers were available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),
         Fact::ReleasedHolderAlive { holder, released, .. } => format!("{} may have kept working after its release at {released:#}.", holder.label()),

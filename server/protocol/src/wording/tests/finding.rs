@@ -254,6 +254,13 @@ fn queues() -> Vec<FindingFact> {
         since: SINCE,
         protection,
     };
+    let grows = |minutes: i64, added, removed, protection| FindingFact::QueueGrows {
+        since: SINCE,
+        until: Timestamp(SINCE.0 + minutes * 60_000),
+        added,
+        removed,
+        protection,
+    };
     let claim = |session, address: Option<&str>, activity| ItemClaim {
         item: path(ITEM),
         since: SINCE,
@@ -277,6 +284,9 @@ fn queues() -> Vec<FindingFact> {
         no_consumer(protection()),
         stuck_head(None),
         stuck_head(protection()),
+        grows(10, 600, 540, None),
+        grows(120, 90, 60, protection()),
+        grows(2_880, 100, 70, None),
         FindingFact::TakenIdle {
             claim: claim(Some(session()), None, ConsumerActivity::Disconnected),
         },

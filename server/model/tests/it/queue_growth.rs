@@ -1,0 +1,151 @@
+//! Queues that grow although they have consumers, and queues that only seem to.
+
+use zooscope_model::{Revision, views};
+use zooscope_protocol::{ClusterStatus, Finding, FindingCode, Severity, Timestamp};
+
+use crate::support::{assert_contains, at, find, info};
+use crate::test_tree::TestTree;
+
+/// A kazoo queue with the default thresholds.
+struct Workload {
+    zk: TestTree,
+    now: Revision,
+    added: u32,
+    removed: u32,
+}
+
+impl Workload {
+    fn new() -> Self {
+        let mut zk = TestTree::default();
+        zk.create(&item(0), 0, b"job");
+
+        Self {
+            now: zk.revision(),
+            zk,
+            added: 1,
+            removed: 0,
+        }
+    }
+
+    /// `flow` returns how many items arrive in a second, and how many consumers can take. Returns whether there ever was a finding.
+    fn run(&mut self, seconds: u32, flow: impl Fn(u32) -> (u32, u32)) -> bool {
+        let mut was_reported = false;
+        for second in 0..seconds {
+            let (arriving, capacity) = flow(second);
+            for _ in 0..arriving {
+                self.zk.create(&item(self.added), 0, b"job");
+                self.added += 1;
+            }
+            for _ in 0..capacity.min(self.added - self.removed) {
+                self.zk.delete(&item(self.removed));
+                self.removed += 1;
+            }
+
+            let time = Timestamp(self.now.at.0 + 1_000);
+            let changed = self
+                .now
+                .next(self.zk.tree.clone(), info(ClusterStatus::Live), time);
+            self.now = changed.tick(time).unwrap();
+            was_reported |= self.finding().is_some();
+        }
+        was_reported
+    }
+
+    fn finding(&self) -> Option<Finding> {
+        find(&self.now, FindingCode::QueueGrows)
+    }
+}
+
+fn item(number: u32) -> String {
+    format!("/q/entry-100-{number:010}")
+}
+
+/// 60 items a minute arrive, and 54 leave.
+fn slow_consumer(second: u32) -> (u32, u32) {
+    (1, u32::from(second % 10 != 9))
+}
+
+#[test]
+fn steady_growth_is_reported_with_its_rate() {
+    let mut queue = Workload::new();
+    assert!(!queue.run(600, slow_consumer), "before the threshold");
+
+    queue.run(130, slow_consumer);
+    let finding = queue.finding().unwrap();
+    assert_eq!(finding.severity, Severity::Warn);
+    assert_contains(
+        &finding.statement.to_string(),
+        "Grows by 6 a minute: 60 in, 54 out.",
+    );
+
+    queue.run(60, slow_consumer);
+    assert_eq!(
+        queue.finding(),
+        Some(finding),
+        "it changes once in a period"
+    );
+}
+
+#[test]
+fn finding_ends_with_the_growth() {
+    for (seconds, flow) in [(480, (1, 1)), (20, (1, 4)), (310, (1, 0))] {
+        let mut queue = Workload::new();
+        assert!(queue.run(730, slow_consumer));
+
+        queue.run(seconds, |_| flow);
+        assert_eq!(queue.finding(), None, "{flow:?}");
+    }
+}
+
+#[test]
+fn batches_are_reported_only_if_they_fall_behind() {
+    let batches = |interval: u32, size: u32| {
+        move |second: u32| {
+            (
+                u32::from(second.is_multiple_of(4)),
+                if second % interval < size / 5 { 5 } else { 0 },
+            )
+        }
+    };
+
+    for interval in [90, 200, 900] {
+        assert!(
+            !Workload::new().run(2_800, batches(interval, interval)),
+            "{interval}"
+        );
+    }
+    assert!(Workload::new().run(1_600, batches(200, 40)));
+}
+
+#[test]
+fn burst_that_is_worked_off_is_not_reported() {
+    for burst in [10, 300] {
+        let flow = |second| {
+            (
+                if (130..130 + burst).contains(&second) {
+                    3
+                } else {
+                    1
+                },
+                2,
+            )
+        };
+        assert!(!Workload::new().run(1_200, flow), "{burst}");
+    }
+}
+
+#[test]
+fn queue_says_since_when_nothing_has_left() {
+    let stalled_since =
+        |queue: &Workload| views::queue(&queue.now, &at("/q")).unwrap().stalled_since;
+    let mut queue = Workload::new();
+    queue.run(30, |_| (1, 1));
+    let last_out = queue.now.at;
+
+    queue.run(9, |_| (1, 0));
+    assert_eq!(stalled_since(&queue), None);
+    queue.run(1, |_| (1, 0));
+    assert_eq!(stalled_since(&queue), Some(last_out));
+    queue.run(1, |_| (1, 1));
+    assert_eq!(stalled_since(&queue), None);
+}
