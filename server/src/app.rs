@@ -508,6 +508,11 @@ impl VisibleCluster {
         ensemble
     }
 
+    /// Requests the watchers of a znode without waiting for them.
+    pub fn request_watchers(&self, znode: &ZnodePath) {
+        self.cluster.session_info().request_watchers(znode);
+    }
+
     /// Requests the details of all sessions without waiting for them.
     pub fn request_sessions(&self) {
         self.cluster.session_info().request_sessions();

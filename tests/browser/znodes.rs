@@ -55,6 +55,28 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
 }
 
 #[tokio::test]
+async fn znode_lists_its_watchers() {
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/watched/barrier", b"10.0.0.7").await;
+    let _watch = client
+        .check_and_watch_stat("/watched/barrier")
+        .await
+        .unwrap();
+
+    open_screen(&browser, &fixture.console, "tree?path=/watched/barrier").await;
+    browser
+        .wait_for_text("[data-testid=watcher]", &zookeeper::session_id(&client))
+        .await;
+    browser
+        .wait_for_text("[data-testid=watcher-count]", "1 session")
+        .await;
+    check_appearance(&browser, "watchers").await;
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn znode_is_created_in_each_width() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;

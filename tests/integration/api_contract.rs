@@ -156,7 +156,7 @@ async fn assert_tree_bodies(console: &Console) {
     let get = async |path: &str| console.get_json::<Value>(path).await;
 
     let node = get("/clusters/test/node?path=/app/lock").await;
-    assert_has(&node, "path stat data acl recipe");
+    assert_has(&node, "path stat data acl recipe watchers");
     assert_has(
         &node["stat"],
         "czxid mzxid ctime mtime version cversion aversion ephemeralOwner dataLength numChildren pzxid",

@@ -101,13 +101,14 @@ async fn reading_works_directly_and_through_console() {
         node.as_object_mut().unwrap().remove("freshness").unwrap()["status"],
         "live"
     );
-    assert_eq!(
-        node,
-        fixture
-            .console
-            .get_json::<Value>("/clusters/test/node?path=/app")
-            .await
-    );
+    let mut expected: Value = fixture
+        .console
+        .get_json("/clusters/test/node?path=/app")
+        .await;
+
+    // They may arrive between the two requests.
+    expected["watchers"] = node["watchers"].clone();
+    assert_eq!(node, expected);
 
     let history = expect(&format!("history /app/lock --url {url}"), &[], 0, "waits").await;
     let first = history.lines().nth(1).unwrap();

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use harness::queue_fixture::{count_items, dead_letter_action, refusal_code};
 use harness::waits::wait_for_finding;
-use harness::zookeeper::options;
-use harness::{Console, Fixture, TIMEOUT, eventually};
+use harness::zookeeper::{self, options};
+use harness::{Console, Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_protocol::api::AuditAction;
+use zooscope_protocol::api::{AuditAction, NodeBody};
 use zooscope_protocol::view::FindingList;
+use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{FindingCode, FindingScope, RefusalCode, Severity, ZnodePath};
 
 const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
@@ -161,4 +162,105 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
         end.identity.map(|identity| identity.czxid),
         Some(origin.czxid)
     );
+}
+
+#[tokio::test]
+async fn queue_with_slow_consumer_is_reported_as_growing() {
+    let fixture = Fixture::start_with(options(), "[thresholds]\ngrowing_s = 1\n").await;
+    let kazoo = fixture.kazoo().await;
+    let console = &fixture.console;
+    for queue in ["/growing", "/level"] {
+        kazoo.create_client(queue, "Queue", queue, json!({})).await;
+        kazoo.put(queue, "backlog").await;
+    }
+
+    let work = async {
+        loop {
+            for (queue, arriving) in [("/growing", 3), ("/level", 1)] {
+                for _ in 0..arriving {
+                    kazoo.put(queue, "job").await;
+                }
+                kazoo.take(queue).await;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let finding = tokio::select! {
+        finding = wait_for_finding(console, FindingCode::QueueGrows, "/growing") => finding,
+        () = work => unreachable!("the work never ends"),
+    };
+
+    assert_eq!(finding.severity, Severity::Warn);
+    let list: FindingList = console.get_json("/clusters/test/findings").await;
+    assert_eq!(list.total, 1, "{:?}", list.rows);
+}
+
+#[tokio::test]
+async fn barrier_lists_its_waiters_without_a_finding() {
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/barrier", b"").await;
+    let _child_watch = client.list_and_watch_children("/barrier").await.unwrap();
+
+    let mut sessions = Vec::new();
+    for name in ["first", "second"] {
+        sessions.push(
+            kazoo
+                .create_client(name, "Barrier", "/barrier", json!({}))
+                .await,
+        );
+        kazoo.start_acquiring(name).await;
+    }
+    eventually("both clients watch", TIMEOUT, async || {
+        let watches = fixture.zookeeper.four_letter_word("wchp").await.unwrap();
+        let count = watches.matches("0x").count();
+        // The third watch is the console's own.
+        if count == 3 { Ok(()) } else { Err(watches) }
+    })
+    .await;
+
+    let (barrier, root) = tokio::join!(
+        wait_for_watchers(console, "/barrier"),
+        wait_for_watchers(console, "/")
+    );
+    let listed: Vec<_> = barrier
+        .sessions
+        .iter()
+        .map(|watcher| watcher.session.to_string())
+        .collect();
+    assert_eq!(listed, sessions);
+    assert!(barrier.is_complete && barrier.sessions[0].client.is_some());
+    assert_eq!(root.total, 0, "the console's own watch is left out");
+
+    let list: FindingList = console.get_json("/clusters/test/findings").await;
+    assert_eq!(list.rows, []);
+
+    client.delete("/barrier", None).await.unwrap();
+    kazoo.wait_for_state("first", ObjectState::Idle).await;
+}
+
+#[tokio::test]
+async fn watchers_are_unknown_without_wchp() {
+    let mut options = options();
+    options.admin_server = false;
+    options
+        .extra
+        .push("4lw.commands.whitelist=srvr,cons,dump".to_owned());
+    let fixture = Fixture::start_with(options, "").await;
+
+    let watchers = wait_for_watchers(&fixture.console, "/zookeeper").await;
+    assert!(!watchers.is_complete);
+    let problem = watchers.missing[0].problem.as_deref().unwrap();
+    assert!(problem.contains("`wchp`: not allowed"), "{problem}");
+}
+
+async fn wait_for_watchers(console: &Console, path: &str) -> Watchers {
+    eventually("the servers were asked", TIMEOUT, async || {
+        let url = format!("/clusters/test/node?path={path}");
+        let body: NodeBody = console.get_json(&url).await;
+        body.watchers.ok_or(())
+    })
+    .await
 }

@@ -463,18 +463,23 @@ fn member_session(member: &Member) -> Option<impl IntoView + use<>> {
     })
 }
 
-/// Shows only the sequence number.
+/// Only a watch that the servers report. Shows only the sequence number.
 fn watched_znode(member: &Member) -> Option<impl IntoView + use<>> {
     const SHOWN_CHARS: usize = 10;
 
-    let path = member.waits_for.as_ref()?;
+    let path = member
+        .waits_for
+        .as_ref()
+        .filter(|_| member.is_watch_reported)?;
     let name = path.name();
     let name = match name.char_indices().rev().nth(SHOWN_CHARS - 1) {
         Some((start, _)) if start > 0 => format!("…{}", &name[start..]),
         _ => name.to_owned(),
     };
 
-    Some(view! { <span class="quiet mono" title=path.to_string()>"watches " {name}</span> })
+    Some(
+        view! { <span class="quiet mono" title=path.to_string() data-testid="watch">"watches " {name}</span> },
+    )
 }
 
 fn findings_about(path: String, findings: Memo<Vec<Finding>>) -> Memo<Vec<Finding>> {

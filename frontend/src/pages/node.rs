@@ -5,6 +5,7 @@ mod data;
 mod editor;
 mod export;
 mod values;
+mod watchers;
 
 use leptos::prelude::*;
 use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
@@ -89,6 +90,7 @@ pub(crate) fn node_panel(
             {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}
             {when(move || !editor.is_shown(), data)}
+            {(!is_files).then(|| untrack(|| watchers::watchers_section(directory.clone())))}
             {stat_section(stat)}
             {acl::acl_section(fetched)}
         }

@@ -21,6 +21,7 @@ use zooscope_protocol::view::{
     ChildList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList, SessionDetail,
     SessionList, WaitGraph,
 };
+use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{
     ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame, SubscriptionId,
     Timestamp, View,
@@ -518,6 +519,7 @@ view_content! {
     Problem: Option<Box<ProblemRow>>,
     Ensemble: Ensemble,
     Node: Option<Box<Node>>,
+    Watchers: Option<Watchers>,
     Journal: Journal,
     Operations: Vec<Operation>,
 }
@@ -543,6 +545,7 @@ fn has_past(view: &View) -> bool {
             | View::Ensemble
             | View::Children(_)
             | View::Node { .. }
+            | View::Watchers { .. }
             | View::Journal { .. }
             | View::Operations { .. }
     )

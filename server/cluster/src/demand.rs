@@ -10,8 +10,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
-/// The maximum number of locks whose watches are queried at once.
-const MAX_LOCKS: usize = 64;
+/// The maximum number of locks, and of single znodes, whose watches are queried at once.
+const MAX_PATHS: usize = 64;
 
 /// Requests session details. A request is valid for 15 s, and the answers arrive in a later revision.
 #[derive(Debug, Clone, Default)]
@@ -27,16 +27,22 @@ struct DemandState {
 #[derive(Debug, Default)]
 struct Requests {
     sessions: Option<Instant>,
-    locks: BTreeMap<ZnodePath, Instant>,
+    locks: RequestedPaths,
+    znodes: RequestedPaths,
     watches_since: Timestamp,
     owners: bool,
 }
+
+#[derive(Debug, Default)]
+struct RequestedPaths(BTreeMap<ZnodePath, Instant>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RequestedInfo {
     pub(crate) sessions: bool,
     /// Locks whose watches are requested.
     pub(crate) locks: Vec<ZnodePath>,
+    /// Single znodes whose watchers are requested.
+    pub(crate) znodes: Vec<ZnodePath>,
     /// Watches that were reported earlier must be queried again.
     pub(crate) watches_since: Timestamp,
     /// Whether the owners of unreadable znodes must be queried again.
@@ -47,6 +53,12 @@ impl Demand {
     /// Requests the details of all sessions, and the watches of one lock.
     pub fn request_lock(&self, lock: &ZnodePath) {
         self.request_watches([lock], Timestamp::default(), Instant::now());
+    }
+
+    /// Requests the details of all sessions, and the watchers of one znode. These are queried less often than those of a lock.
+    pub fn request_watchers(&self, znode: &ZnodePath) {
+        self.0.requests.lock().znodes.insert(znode, Instant::now());
+        self.request_sessions();
     }
 
     /// Requests the details of all sessions, without watches.
@@ -78,13 +90,7 @@ impl Demand {
         requests.watches_since = requests.watches_since.max(since);
 
         for path in locks {
-            requests.locks.insert(path.clone(), now);
-            if requests.locks.len() > MAX_LOCKS
-                && let Some((oldest, _)) = requests.locks.iter().min_by_key(|(_, at)| **at)
-            {
-                let oldest = oldest.clone();
-                requests.locks.remove(&oldest);
-            }
+            requests.locks.insert(path, now);
         }
         drop(requests);
         self.0.changed.notify_one();
@@ -92,23 +98,39 @@ impl Demand {
 
     pub(crate) fn current(&self, now: Instant) -> RequestedInfo {
         let mut requests = self.0.requests.lock();
-        requests
-            .locks
-            .retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
-
         let sessions = requests
             .sessions
             .is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
         RequestedInfo {
             sessions,
             owners: sessions && requests.owners,
-            locks: requests.locks.keys().cloned().collect(),
+            locks: requests.locks.current(now),
+            znodes: requests.znodes.current(now),
             watches_since: requests.watches_since,
         }
     }
 
     pub(crate) async fn wait_for_request(&self) {
         self.0.changed.notified().await;
+    }
+}
+
+impl RequestedPaths {
+    fn insert(&mut self, path: &ZnodePath, now: Instant) {
+        self.0.insert(path.clone(), now);
+        if self.0.len() > MAX_PATHS
+            && let Some((oldest, _)) = self.0.iter().min_by_key(|(_, at)| **at)
+        {
+            let oldest = oldest.clone();
+            self.0.remove(&oldest);
+        }
+    }
+
+    /// Also drops the expired requests.
+    fn current(&mut self, now: Instant) -> Vec<ZnodePath> {
+        self.0
+            .retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
+        self.0.keys().cloned().collect()
     }
 }
 
@@ -167,7 +189,7 @@ mod tests {
     fn latest_locks_are_kept() {
         let demand = Demand::default();
         let start = Instant::now();
-        for number in 0..MAX_LOCKS + 10 {
+        for number in 0..MAX_PATHS + 10 {
             request_lock(
                 &demand,
                 number,
@@ -175,7 +197,7 @@ mod tests {
             );
         }
         let locks = demand.current(start).locks;
-        assert_eq!(locks.len(), MAX_LOCKS);
+        assert_eq!(locks.len(), MAX_PATHS);
         assert_eq!(locks[0].as_str(), "/l/010");
     }
 }

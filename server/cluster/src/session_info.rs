@@ -1,7 +1,7 @@
 //! Queries the servers for the client address, expiry and watches of each session.
 //!
 //! Sessions are queried at most every five seconds while a page needs them, and once a minute for the recorder. Watches are queried
-//! only for the locks of open pages, for znodes that may be locks, for locks that several libraries share,
+//! only for the locks and znodes of open pages, for znodes that may be locks, for locks that several libraries share,
 //! and before a forced release. The members of the ensemble are
 //! read from `/zookeeper/config` with each query for sessions.
 //!
@@ -29,7 +29,7 @@ use futures::future::OptionFuture;
 use futures::stream::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
-use zooscope_model::{LockWatches, SessionReport};
+use zooscope_model::{LockWatches, SessionReport, ZnodeWatches};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 use zooscope_system::clock::ClockReading;
 
@@ -37,7 +37,7 @@ use crate::demand::{Demand, RequestedInfo};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::zookeeper::Error;
-use ensemble::{Membership, PolledEnsemble};
+use ensemble::{EnsembleWatches, Membership, PolledEnsemble};
 use merge::SessionMerger;
 use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
 use server::{OwnSession, ServerAnswer};
@@ -54,6 +54,8 @@ const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
 const OWNERS_PAUSE_FACTOR: u32 = 10;
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
+/// How often the watchers of a znode are queried again. A server lists all its watches to answer, and no action depends on these.
+const WATCHERS_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
 /// When the first answers are published although some servers have not answered yet.
 const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
@@ -107,6 +109,8 @@ pub(crate) struct SessionPoller {
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// Why the watches of a server are unknown, by its name.
     watch_errors: BTreeMap<String, String>,
+    znode_watches_at: Option<Instant>,
+    znode_watches: ZnodeWatches,
     owners_at: Option<ClockReading>,
     owners_interval: Duration,
     /// With the time of their query.
@@ -122,6 +126,8 @@ struct DueQueries {
     locks: Vec<ZnodePath>,
     /// Directories whose watches show whether they are locks.
     candidates: Vec<ZnodePath>,
+    /// Single znodes whose watchers are shown.
+    znodes: Vec<ZnodePath>,
 }
 
 impl SessionPoller {
@@ -147,6 +153,8 @@ impl SessionPoller {
             watches_at: None,
             watches: BTreeMap::new(),
             watch_errors: BTreeMap::new(),
+            znode_watches_at: None,
+            znode_watches: ZnodeWatches::default(),
             owners_at: None,
             owners_interval: OWNERS_INTERVAL,
             owners: Default::default(),
@@ -216,10 +224,22 @@ impl SessionPoller {
             locks.extend(requested.locks.iter().chain(shared).cloned());
         }
 
+        // Single znodes join any other query for watches. On their own, they wait for the sessions.
+        let is_unknown = |znode| !self.znode_watches.by_path.contains_key(znode);
+        let are_znodes_due = is_due(self.znode_watches_at, WATCHERS_INTERVAL)
+            || requested.znodes.iter().any(is_unknown);
+        let has_other_query = !locks.is_empty() || !candidates.is_empty();
+        let znodes = if has_other_query || (sessions && are_znodes_due) {
+            requested.znodes.clone()
+        } else {
+            Vec::new()
+        };
+
         DueQueries {
             sessions,
             locks,
             candidates,
+            znodes,
         }
     }
 
@@ -269,6 +289,7 @@ impl SessionPoller {
                 .is_none_or(|at| at.instant.elapsed() >= MAX_AGE)
         {
             self.watches.clear();
+            self.znode_watches = ZnodeWatches::default();
             self.reports.send_replace(Arc::default());
         }
     }
@@ -283,10 +304,16 @@ impl SessionPoller {
         }
 
         let locks = [due.locks, due.candidates].concat();
-        if !locks.is_empty() {
-            self.query_watches(locks).await;
-        } else if self.watches_at.is_some_and(|at| at.elapsed() >= MAX_AGE) {
+        if !locks.is_empty() || !due.znodes.is_empty() {
+            self.query_watches(locks, due.znodes).await;
+        }
+
+        let is_old = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() >= MAX_AGE);
+        if is_old(self.watches_at) {
             self.watches.clear();
+        }
+        if is_old(self.znode_watches_at) {
+            self.znode_watches = ZnodeWatches::default();
         }
         self.publish();
     }
@@ -358,12 +385,12 @@ impl SessionPoller {
         self.store_owners(dump.map(|dump| dump.owners.clone()).unwrap_or_default());
     }
 
-    async fn query_watches(&mut self, locks: Vec<ZnodePath>) {
+    async fn query_watches(&mut self, locks: Vec<ZnodePath>, znodes: Vec<ZnodePath>) {
         let now = self.mirror.clock().read();
-        self.watches_at = Some(now.instant);
         let filter = WatchFilter {
             chroot: self.chroot.clone(),
             locks,
+            znodes,
         };
 
         // The mirror may have opened a new session since the last query for sessions.
@@ -373,6 +400,57 @@ impl SessionPoller {
             .watches(&self.answers, &filter, own.as_ref())
             .await;
 
+        if !filter.znodes.is_empty() {
+            self.store_znode_watches(filter.znodes, &found, own.as_ref(), now);
+        }
+        if !filter.locks.is_empty() {
+            self.store_lock_watches(filter.locks, found, now);
+        }
+    }
+
+    fn store_znode_watches(
+        &mut self,
+        znodes: Vec<ZnodePath>,
+        found: &EnsembleWatches,
+        own: Option<&OwnSession>,
+        now: ClockReading,
+    ) {
+        let watchers_of = |znode: ZnodePath| {
+            let sessions = found.watchers.get(&znode).into_iter().flatten().copied();
+            let others = sessions.filter(|session| own.is_none_or(|own| own.id != *session));
+            let others = others.collect();
+            (znode, others)
+        };
+
+        let missing_source = |answer: &ServerAnswer| {
+            let problem = if answer.can_list_watches() {
+                Some(found.errors.get(&answer.source.server)?.clone())
+            } else {
+                answer.source.problem.clone()
+            };
+            Some(SessionSource {
+                problem,
+                ..answer.source.clone()
+            })
+        };
+        let missing: Vec<_> = self.answers.iter().filter_map(missing_source).collect();
+        let has_all_servers = self.ensemble.membership().is_covered_by(&self.answers);
+
+        self.znode_watches_at = Some(now.instant);
+        self.znode_watches = ZnodeWatches {
+            at: now.time,
+            by_path: znodes.into_iter().map(watchers_of).collect(),
+            is_complete: has_all_servers && missing.is_empty(),
+            missing,
+        };
+    }
+
+    fn store_lock_watches(
+        &mut self,
+        locks: Vec<ZnodePath>,
+        found: EnsembleWatches,
+        now: ClockReading,
+    ) {
         let reported = Arc::new(found.reported);
         let watches_of = |lock: ZnodePath| {
             let own = found
@@ -392,8 +470,9 @@ impl SessionPoller {
                 },
             )
         };
-        self.watches = filter.locks.into_iter().map(watches_of).collect();
 
+        self.watches_at = Some(now.instant);
+        self.watches = locks.into_iter().map(watches_of).collect();
         self.watch_errors = found.errors;
     }
 
@@ -465,6 +544,7 @@ impl SessionPoller {
                 .map(|answer| self.source(answer))
                 .collect(),
             watches: self.watches.clone(),
+            znode_watches: self.znode_watches.clone(),
             owners: self.owners.1.clone(),
             owners_at: self.owners.0,
         }));

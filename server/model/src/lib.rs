@@ -39,7 +39,7 @@ pub use revision::{
     Revision, ZnodeChange,
 };
 pub use search::{SearchQuery, SearchQueryError, search};
-pub use session_report::{LockWatches, SessionReport};
+pub use session_report::{LockWatches, SessionReport, ZnodeWatches};
 pub use state::{ClusterState, SeverityLevels, Thresholds};
 pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,

@@ -17,6 +17,8 @@ pub struct SessionReport {
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.
     pub watches: BTreeMap<ZnodePath, LockWatches>,
+    /// The watches on the requested single znodes. They are only shown, and are no evidence for a lock or a finding.
+    pub znode_watches: ZnodeWatches,
     /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
     pub owners: BTreeMap<ZnodePath, SessionId>,
     /// When the owners were asked for.
@@ -33,6 +35,19 @@ pub struct LockWatches {
     pub reported: Arc<BTreeMap<SessionId, Zxid>>,
     /// The sessions that watch each znode at or below the lock, or in the directories of its recipe.
     pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
+}
+
+/// The data and exists watches on single znodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ZnodeWatches {
+    /// When the servers were asked.
+    pub at: Timestamp,
+    /// Has an entry for each requested znode, also if no session watches it.
+    pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
+    /// Whether every server of the ensemble has listed its watches.
+    pub is_complete: bool,
+    /// The known servers that have not, each with the reason.
+    pub missing: Vec<SessionSource>,
 }
 
 impl SessionReport {

@@ -13,9 +13,9 @@ use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::Session;
 use crate::view::{LockDetail, QueueDetail, SessionDetail};
-use crate::znode::ChildSort;
+use crate::znode::{ChildSort, Watchers};
 use crate::{
-    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Node,
     Permission, Plan, Queue, RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
@@ -115,6 +115,16 @@ pub struct ChildrenBody {
     pub page: Page<Child>,
     /// The order of the children. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
     pub sort: ChildSort,
+}
+
+/// A znode with the sessions that watch it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NodeBody {
+    #[serde(flatten)]
+    pub node: Node,
+    /// `None` in the past, and at the first request: it makes the console ask the servers, which takes about five seconds.
+    pub watchers: Option<Watchers>,
 }
 
 /// A lock with its hold and wait times, by the server's clock.

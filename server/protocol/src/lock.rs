@@ -146,8 +146,11 @@ pub struct Member {
     pub czxid: Zxid,
     /// The data version of the znode; -2 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
     pub version: i32,
-    /// The znode that its library watches while it waits.
+    /// The znode for which it waits, by the rule of its library.
     pub waits_for: Option<ZnodePath>,
+    /// Whether the servers report that its session watches `waits_for`. Only set in the answer about one lock. False proves nothing.
+    #[serde(default)]
+    pub is_watch_reported: bool,
     pub state: MemberState,
     /// The age of its znode in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]

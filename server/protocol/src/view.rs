@@ -20,6 +20,7 @@ use crate::operation::Operation;
 use crate::problem::{ProblemKey, ProblemList, ProblemRow};
 use crate::queue::QueueSort;
 use crate::redact::{Reader, Redact};
+use crate::znode::Watchers;
 use crate::{ClusterInfo, Event, Node, SessionId, ZnodePath};
 
 pub use findings::{FindingList, FindingsQuery, SeveritiesQuery};
@@ -34,7 +35,7 @@ pub use sessions::{
 pub use waits::{
     Deadlock, DeadlockMember, DeadlocksQuery, Victim, WaitEdge, WaitGraph, WaitNode, WaitsQuery,
 };
-pub use znodes::{ChildList, ChildPage, ChildPageQuery, ChildRange, NodeQuery};
+pub use znodes::{ChildList, ChildPage, ChildPageQuery, ChildRange, NodeQuery, WatchersQuery};
 
 /// A part of a cluster that a page shows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -95,6 +96,10 @@ pub enum View {
     Node {
         path: ZnodePath,
     },
+    /// The sessions that watch a znode.
+    Watchers {
+        path: ZnodePath,
+    },
     /// The newest events.
     Journal {
         /// Only those at or below this znode. `None` for all.
@@ -119,6 +124,7 @@ impl View {
             Self::Lock { path }
             | Self::Queue { path, .. }
             | Self::Node { path }
+            | Self::Watchers { path }
             | Self::Children(ChildRange { path, .. }) => Some(path),
             Self::Journal { path, .. } | Self::Problems(ProblemFilter { path, .. }) => {
                 path.as_ref()
@@ -155,6 +161,7 @@ impl View {
             | Self::Problem { .. }
             | Self::Ensemble
             | Self::Node { .. }
+            | Self::Watchers { .. }
             | Self::Operations { .. } => {}
         }
 
@@ -182,6 +189,8 @@ pub enum Content {
     Ensemble(Box<Ensemble>),
     /// `None` if the znode does not exist.
     Node(Option<Box<Node>>),
+    /// `None` until the servers have been asked.
+    Watchers(Option<Watchers>),
     Journal(Journal),
     /// Ordered by ID.
     Operations(Vec<Operation>),
@@ -201,6 +210,7 @@ impl Redact for Content {
             Self::Session(detail) => detail.redact(reader),
             Self::Waits(graph) => graph.redact(reader),
             Self::Node(node) => node.redact(reader),
+            Self::Watchers(watchers) => watchers.redact(reader),
             // Not part of a revision. Their sources redact them.
             Self::Problems(_)
             | Self::Problem(_)

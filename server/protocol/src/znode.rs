@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{RecipeNames, SessionId, Stat, Timestamp, ZnodePath};
+use crate::{RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath};
 
 /// The data of a znode. In JSON base64 (RFC 4648, with padding).
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
@@ -85,6 +85,33 @@ pub struct Node {
     pub system: Option<String>,
     /// The lock or queue to which it belongs.
     pub part_of: Option<PartOf>,
+}
+
+/// The sessions that watch a znode, such as the clients that wait at a barrier. The console's own session is left out.
+///
+/// Servers list data, exists and persistent watches. They list no child watches, and a recursive watch only at the znode on which it was
+/// set (observed with `wchp` of 3.9.6).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Watchers {
+    /// When the servers were asked.
+    pub at: Timestamp,
+    /// The number of sessions that were reported.
+    pub total: u32,
+    /// The first 100, by id.
+    pub sessions: Vec<Watcher>,
+    /// Whether every server of the ensemble has listed its watches. If not, more sessions may watch.
+    pub is_complete: bool,
+    /// The known servers that have not, each with the reason.
+    pub missing: Vec<SessionSource>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Watcher {
+    pub session: SessionId,
+    /// The address of the client, if a server reported it.
+    pub client: Option<String>,
 }
 
 /// The lock or queue to which a znode belongs.

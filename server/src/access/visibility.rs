@@ -392,6 +392,7 @@ mod tests {
                 values: true,
                 ..ChildRange::first(path.clone(), all)
             }));
+            views.push(View::Watchers { path: path.clone() });
             views.push(View::Node { path });
         }
 

@@ -9,9 +9,9 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
+use zooscope_protocol::api::{ChildrenBody, NodeBody, Page, ZnodeValue};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::view::{ChildPage, ChildPageQuery};
+use zooscope_protocol::view::{ChildPage, ChildPageQuery, WatchersQuery};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{Bytes, ChildRange, Node, Timestamp, ZnodePath};
 
@@ -31,11 +31,11 @@ pub(super) struct NodeParameters {
     at: Option<Timestamp>,
 }
 
-/// A znode with the first `bytes` bytes of its data.
+/// A znode with the first `bytes` bytes of its data, and the sessions that watch it.
 pub(super) async fn node(
     cluster: VisibleCluster,
     Query(NodeParameters { path, bytes, at }): Query<NodeParameters>,
-) -> Result<Json<Node>, Problem> {
+) -> Result<Json<NodeBody>, Problem> {
     let path = parse_path(&path)?;
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
     if bytes > MAX_DATA_BYTES {
@@ -49,7 +49,11 @@ pub(super) async fn node(
     let mut node = read_node(&cluster, &path).await?;
     node.truncated |= node.data.0.len() > bytes;
     node.data.0.truncate(bytes);
-    Ok(Json(node))
+
+    // Waiting for the servers would slow down every script that reads many znodes.
+    cluster.request_watchers(&path);
+    let watchers = cluster.revision().get(&WatchersQuery(&path));
+    Ok(Json(NodeBody { node, watchers }))
 }
 
 /// The data of a znode as a file.

@@ -518,6 +518,7 @@ fn request_session_info(app: &App, subscriptions: &Subscriptions) {
 
         match view {
             View::Lock { path } => demand.request_lock(path),
+            View::Watchers { path } => demand.request_watchers(path),
             View::Overview
             | View::Locks { .. }
             | View::Sessions { .. }

@@ -408,7 +408,9 @@ const MAX_QUERY_BYTES: usize = 1_000;
 fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(), Refusal> {
     let is_recorded = match view {
         View::Children(_) | View::Node { .. } => shows_files,
-        View::Ensemble | View::Journal { .. } | View::Operations { .. } => false,
+        View::Ensemble | View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => {
+            false
+        }
         _ => true,
     };
     if at.is_some() && !is_recorded {
@@ -435,7 +437,8 @@ fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(),
         | View::Waits
         | View::Problem { .. }
         | View::Ensemble
-        | View::Node { .. } => (1, ""),
+        | View::Node { .. }
+        | View::Watchers { .. } => (1, ""),
     };
     if !(1..=View::MAX_ROWS).contains(&limit) {
         return Err(StreamRefusal::InvalidViewLimit {

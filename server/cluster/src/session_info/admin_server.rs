@@ -319,6 +319,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks: Vec::new(),
+            znodes: Vec::new(),
         };
         for (status, body, error) in [
             (
@@ -476,6 +477,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks: vec![ZnodePath::parse(lock).unwrap()],
+            znodes: Vec::new(),
         };
         fixtures::format_watchers(&watches.watchers(&filter))
     }

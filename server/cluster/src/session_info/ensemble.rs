@@ -137,9 +137,7 @@ impl PolledEnsemble {
         filter: &WatchFilter,
         own: Option<&OwnSession>,
     ) -> EnsembleWatches {
-        let answering = answers
-            .iter()
-            .filter(|answer| answer.connections.is_some() && !answer.is_balanced);
+        let answering = answers.iter().filter(|answer| answer.can_list_watches());
         let queries = answering.filter_map(|answer| {
             let server = self.server(answer.address.as_ref())?;
             Some(async move { (answer, server.watches(filter, own).await) })

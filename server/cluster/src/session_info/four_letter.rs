@@ -358,6 +358,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks: vec![ZnodePath::root()],
+            znodes: Vec::new(),
         };
         let mut dump = DumpParser::default();
         let mut watches = WatchesParser::new(&filter);
@@ -443,6 +444,7 @@ mod tests {
             let filter = WatchFilter {
                 chroot: ZnodePath::root(),
                 locks: Vec::new(),
+                znodes: Vec::new(),
             };
             assert_eq!(connections(&server).await, Err(error));
             assert_eq!(dump(&server, &OwnerFilter::default()).await, Err(error));
@@ -687,6 +689,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks,
+            znodes: Vec::new(),
         };
         let mut watches = WatchesParser::new(&filter);
         let answer = fixtures::read(&format!("{server}4lw-wchp.txt"));

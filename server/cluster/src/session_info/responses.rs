@@ -60,12 +60,13 @@ pub(super) struct OwnerFilter {
 /// The sessions that watch each path.
 pub(super) type Watchers = BTreeMap<ZnodePath, BTreeSet<SessionId>>;
 
-/// Selects the watches of these locks.
+/// Selects the watches at and below these locks, and on these single znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WatchFilter {
     /// Servers report paths from the root of the ensemble, the console uses paths below its chroot.
     pub(super) chroot: ZnodePath,
     pub(super) locks: Vec<ZnodePath>,
+    pub(super) znodes: Vec<ZnodePath>,
 }
 
 /// Why a server did not answer a query.
@@ -90,10 +91,11 @@ pub(super) enum QueryError {
 }
 
 impl WatchFilter {
-    /// Returns the path below the chroot if it belongs to one of the locks.
+    /// Returns the path below the chroot if it is selected.
     pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
         let path = below_chroot(&self.chroot, server_path)?;
-        let is_selected = self.locks.iter().any(|lock| belongs_to_lock(lock, path));
+        let is_selected = self.locks.iter().any(|lock| belongs_to_lock(lock, path))
+            || self.znodes.iter().any(|znode| znode.as_str() == path);
         if is_selected {
             ZnodePath::parse(path).ok()
         } else {
@@ -195,6 +197,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: ZnodePath::root(),
             locks: vec![path("/l/a"), path("/s")],
+            znodes: Vec::new(),
         };
         for kept in [
             "/l/a",
@@ -222,6 +225,7 @@ mod tests {
         let filter = WatchFilter {
             chroot: path("/app"),
             locks: vec![path("/l")],
+            znodes: Vec::new(),
         };
         assert_eq!(filter.matching_path("/app/l/x"), Some(path("/l/x")));
         assert_eq!(filter.matching_path("/l/x"), None);

@@ -165,6 +165,10 @@ impl ServerAnswer {
         }
     }
 
+    pub(super) fn can_list_watches(&self) -> bool {
+        self.connections.is_some() && !self.is_balanced
+    }
+
     pub(super) fn has_connection_of(&self, session: SessionId) -> bool {
         self.connections
             .iter()

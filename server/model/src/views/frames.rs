@@ -4,7 +4,7 @@ use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery, QueueQuery,
-    SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery,
+    SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
 };
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
@@ -75,6 +75,9 @@ impl Query for View {
             Self::Children(range) => Content::Children(range.answer(revision, reader)),
             Self::Node { path } => {
                 Content::Node(NodeQuery(path).answer(revision, reader).map(Box::new))
+            }
+            Self::Watchers { path } => {
+                Content::Watchers(WatchersQuery(path).answer(revision, reader))
             }
             Self::Operations { .. } => Content::Operations(Vec::new()),
             Self::Journal { limit, .. } => Content::Journal(Journal {

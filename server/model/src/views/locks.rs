@@ -44,6 +44,14 @@ impl Query for LockQuery<'_> {
         };
         let (remedies, cures) = remedies(revision, self.path);
 
+        if let Some(watches) = revision.session_report.watches.get(self.path) {
+            for waiter in &mut lock.waiters {
+                let watch = waiter.session.zip(waiter.waits_for.as_ref());
+                waiter.is_watch_reported =
+                    watch.is_some_and(|(session, znode)| watches.contains(session, znode));
+            }
+        }
+
         LockDetail {
             holders: std::mem::take(&mut lock.holders),
             waiters: std::mem::take(&mut lock.waiters),

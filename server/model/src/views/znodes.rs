@@ -1,8 +1,8 @@
 //! The views of one znode and of a range of its children.
 
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery};
-use zooscope_protocol::znode::{ChildSort, PartOf};
+use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery, WatchersQuery};
+use zooscope_protocol::znode::{ChildSort, PartOf, Watcher, Watchers};
 use zooscope_protocol::{Bytes, Child, ChildRange, Node, RecipeNames, ZnodePath};
 
 use super::Query;
@@ -16,6 +16,33 @@ impl Query for NodeQuery<'_> {
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
         node(revision, self.0)
+    }
+}
+
+impl Query for WatchersQuery<'_> {
+    type Answer = Option<Watchers>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        const MAX_LISTED: usize = 100;
+
+        let report = &revision.session_report;
+        let watches = &report.znode_watches;
+        let sessions = watches.by_path.get(self.0);
+        let sessions = sessions.filter(|_| revision.shows(self.0))?.iter().copied();
+        let visible = sessions.filter(|session| !revision.hides_session(*session));
+
+        let watcher = |session| Watcher {
+            session,
+            client: report.client_address(session).map(str::to_owned),
+        };
+
+        Some(Watchers {
+            at: watches.at,
+            total: saturating_u32(visible.clone().count()),
+            sessions: visible.take(MAX_LISTED).map(watcher).collect(),
+            is_complete: watches.is_complete,
+            missing: watches.missing.clone(),
+        })
     }
 }
 

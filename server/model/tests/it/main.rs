@@ -40,6 +40,7 @@ mod two_libraries;
 mod unreported_sessions;
 mod verdicts;
 mod wait_graph;
+mod watchers;
 mod watches;
 mod znode_plans;
 mod zuul;

@@ -4,12 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::redact::{Reader, Redact, already_restricted};
 use crate::search::SearchPage;
-use crate::znode::ChildSort;
+use crate::znode::{ChildSort, Watchers};
 use crate::{Bytes, Child, Node, Stat, ZnodePath};
 
 /// One znode from the mirror: its data may be truncated, and its ACL is not known.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeQuery<'a>(pub &'a ZnodePath);
+
+/// The sessions that watch a znode. The answer is `None` until the servers have been asked for them.
+#[derive(Debug, Clone, Copy)]
+pub struct WatchersQuery<'a>(pub &'a ZnodePath);
 
 /// The children that follow a cursor, instead of `range.start`.
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +94,7 @@ pub struct ChildPage {
     pub next: Option<String>,
 }
 
-already_restricted!(ChildList, ChildPage, SearchPage);
+already_restricted!(ChildList, ChildPage, SearchPage, Watchers);
 
 /// Removes masked data. A znode may also have been read from ZooKeeper instead of a restricted revision.
 impl Redact for Node {
