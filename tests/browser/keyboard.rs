@@ -40,6 +40,13 @@ async fn lock_is_released_by_keyboard() {
     browser
         .wait_for_text(&row_selector("lock", LOCK), "ann")
         .await;
+    for key in [Key::Enter, Key::Down] {
+        browser.press_key(key).await;
+        wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
+        browser.type_keys("/").await;
+        wait_for_focus(&browser, "[data-testid=filter]").await;
+    }
+
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
@@ -67,6 +74,61 @@ async fn lock_is_released_by_keyboard() {
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone("[data-testid=lock-page]").await;
     find_lock(&browser).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn main_action_is_that_of_the_open_lock() {
+    const FIRST: &str = "/dot-key/first";
+    const OPEN: &str = "/dot-key/open";
+
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    let observer = fixture.client().await;
+    kazoo.queue_for_lock(&observer, FIRST, &["a", "b"]).await;
+    let sessions = kazoo.queue_for_lock(&observer, OPEN, &["c", "d"]).await;
+    let expect_release_of_open_lock = async || {
+        browser
+            .wait_until_enabled("[data-testid=lock-page] [data-testid=release-button]", true)
+            .await;
+        browser.type_keys(".").await;
+        assert!(plan_text(&browser).await.contains(&sessions[0]));
+        close_plan_by_keyboard(&browser).await;
+    };
+
+    let screen = format!("lock?path={OPEN}&q=/dot-key/&sort=path");
+    open_screen(&browser, &fixture.console, &screen).await;
+    browser.find(&row_selector("lock", FIRST)).await;
+    expect_release_of_open_lock().await;
+    browser
+        .find("[data-testid=waiter] [data-testid=watch]")
+        .await;
+
+    // The search returns the focus to the row that had it.
+    open_screen(&browser, &fixture.console, "locks?sort=path").await;
+    browser.fill("filter", "/dot-key/").await;
+    browser.wait_for_count("[data-testid=lock-row]", 2).await;
+    browser.press_key(Key::Enter).await;
+    wait_for_focus(&browser, &row_selector("lock", FIRST)).await;
+    open_finder(&browser).await;
+    browser.fill("finder", "dot-key/open").await;
+    browser.wait_for_text("#found", OPEN).await;
+    browser.press_key(Key::Enter).await;
+    browser.find_id("lock-page").await;
+    browser
+        .wait_until_gone(&format!("{}:focus", row_selector("lock", FIRST)))
+        .await;
+    expect_release_of_open_lock().await;
+
+    // In a tree, the first row is the first match.
+    open_screen(&browser, &fixture.console, "tree?path=/dot-key").await;
+    wait_for_focus(&browser, &row_selector("tree", "/dot-key")).await;
+    browser.type_keys("/").await;
+    browser.type_keys("ope").await;
+    browser.wait_for_text(".tree-note", "1 match").await;
+    browser.press_key(Key::Down).await;
+    wait_for_focus(&browser, &row_selector("tree", OPEN)).await;
     browser.close().await;
 }
 

@@ -1,5 +1,6 @@
 //! The list of queues.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL};
 use harness::{Peer, TIMEOUT, eventually};
@@ -85,6 +86,18 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     browser
         .find("[data-testid=queue-chart] path.series[d^=M]")
         .await;
+
+    browser
+        .wait_for_text("[data-testid=queue-page] .figures", "Nothing out for")
+        .await;
+
+    // Escape closes the item before its queue.
+    browser
+        .click_selector(&format!("{} .c-name", row_selector("item", &names[0])))
+        .await;
+    browser.find_id("peek").await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone("[data-testid=peek]").await;
 
     let first = browser
         .text(&format!("{} .c-preview", row_selector("item", &names[0])))

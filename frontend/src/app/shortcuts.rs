@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
+use web_sys::Element;
 
 use crate::browser::{find_element, has_modifier, open_dialog};
 use crate::components::{dialog_head, focus_next_row, focused_row, modal};
@@ -69,13 +70,15 @@ fn is_on(event: &web_sys::KeyboardEvent, selector: &str) -> bool {
     element.is_some_and(|element| element.matches(selector).unwrap_or(false))
 }
 
-/// Focuses the field or clicks the button with this `data-key`. The main action of the focused row comes first.
+/// Focuses the field or clicks the button with this `data-key`, in the innermost open pane that has one.
 fn click_shortcut_target(key: &str) -> bool {
     let selector = format!("[data-key='{key}']");
-    let in_row = focused_row()
-        .filter(|_| key == ".")
-        .and_then(|row| row.query_selector(&selector).ok()?);
-    let Some(element) = in_row.or_else(|| find_element(&selector)) else {
+    let find = |pane: Element| pane.query_selector(&selector).ok()?;
+    let target = match key {
+        "." => main_action(),
+        _ => open_panes().find_map(find),
+    };
+    let Some(element) = target else {
         return false;
     };
 
@@ -88,12 +91,33 @@ fn click_shortcut_target(key: &str) -> bool {
     true
 }
 
+/// The innermost first: an open item, the page beside a list, and the whole screen.
+fn open_panes() -> impl Iterator<Item = Element> {
+    [".item-panel", ".split.open > .page + .page", "body"]
+        .into_iter()
+        .filter_map(find_element)
+}
+
+/// The button of the focused row, or else the only one of the innermost pane. It is never that of a row that the user has not chosen.
+fn main_action() -> Option<Element> {
+    if let Some(row) = focused_row() {
+        return row.query_selector("[data-key='.']").ok()?;
+    }
+
+    let pane = open_panes().next()?;
+    let buttons = pane
+        .query_selector_all("[data-key='.']:not([data-row] *)")
+        .ok()?;
+    let button = buttons.item(0).filter(|_| buttons.length() == 1)?;
+    button.dyn_into().ok()
+}
+
 /// The shortcuts that open a page are in `PAGES`.
 const SHORTCUTS: [(&str, &str); 14] = [
-    ("/", "Filter"),
+    ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),
     ("Enter", "Open row"),
-    (".", "Main action of the row"),
+    (".", "Main action of the focused row, or of the open page"),
     ("e", "Edit the data of a znode"),
     ("Shift F10", "All actions on a znode"),
     ("n", "New znode"),

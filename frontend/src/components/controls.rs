@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
-use crate::browser::{open_dialog, set_focus};
+use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::{Icon, dynamic, icon};
 use crate::router::{Router, UrlOption, encode, site_url};
 use crate::{api, text};
@@ -30,14 +30,22 @@ pub(crate) fn FilterField(
     Effect::new(move || set_focus(input.get().filter(|_| focused)));
 
     let value = Memo::new(move |_| router.query(key));
-    let clear_on_escape = move |event: web_sys::KeyboardEvent| {
-        if event.key() == "Escape" {
+    let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
+        // An input method uses these keys while it composes a word.
+        _ if event.is_composing() => {}
+        "Escape" => {
             event.stop_propagation();
             router.set_query(key, "");
             if let Some(input) = input.get().filter(|_| main) {
                 let _ = input.blur();
             }
         }
+        "Enter" | "ArrowDown" => {
+            event.stop_propagation();
+            event.prevent_default();
+            set_focus(first_row(&event));
+        }
+        _ => {}
     };
 
     view! {
@@ -53,11 +61,19 @@ pub(crate) fn FilterField(
                 data-testid=testid
                 prop:value=value
                 on:input=move |event| router.set_query(key, &event_target_value(&event))
-                on:keydown=clear_on_escape
+                on:keydown=handle_key
             />
             {main.then(|| view! { <kbd title="Press / to filter">"/"</kbd> })}
         </label>
     }
+}
+
+/// The first row of the page of a filter. A tree also shows the ancestors of its matches.
+fn first_row(event: &web_sys::KeyboardEvent) -> Option<web_sys::Element> {
+    let page = closest_target(event, ".page")?;
+    ["[data-row][data-match]", "[data-row], .problem-list a"]
+        .into_iter()
+        .find_map(|selector| page.query_selector(selector).ok()?)
 }
 
 /// A part of a page. `extra` is beside the title.

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 
-use crate::browser::{find_element, is_inside, scoped_timeout, set_focus, sibling};
+use crate::browser::{is_inside, scoped_timeout, set_focus, sibling};
 use crate::components::keyed_rows;
 use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::state::{Stream, browser_time_ms};
@@ -18,6 +18,7 @@ use crate::state::{Stream, browser_time_ms};
 const NARROW_WIDTH: f64 = 620.0;
 /// The heights of one-line and two-line rows. Same as in the style sheet.
 const ROW_HEIGHTS: [f64; 2] = [32.0, 56.0];
+const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
 
 #[derive(Clone, Copy)]
 pub(crate) struct ListHandle {
@@ -273,15 +274,37 @@ pub(crate) fn focused_row() -> Option<web_sys::Element> {
         .flatten()
 }
 
-/// Starts with the first row if none has the focus.
+/// If no row has the focus, starts with the selected one, or else with the first.
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
-    let next = current
-        .as_ref()
-        .map_or_else(|| find_element("[data-row]"), |row| sibling(row, forward));
+    let next = match &current {
+        Some(row) => sibling(row, forward),
+        None => visible_row(SELECTED_ROW).or_else(|| visible_row("[data-row]")),
+    };
+
     let has_rows = current.is_some() || next.is_some();
     set_focus(next);
     has_rows
+}
+
+/// Takes the focus from a row of the list beside the open page, unless that row is the selected one. Shortcuts would act on it.
+pub(crate) fn focus_selected_row() {
+    let is_other = |row: &web_sys::Element| {
+        let selector = ".split.open > .page:first-child [aria-selected=false]";
+        row.matches(selector).unwrap_or(false)
+    };
+
+    if let Some(other) = focused_row().filter(is_other) {
+        let _ = other.unchecked_ref::<web_sys::HtmlElement>().blur();
+        set_focus(visible_row(SELECTED_ROW));
+    }
+}
+
+/// Narrow screens hide the list beside the open page.
+fn visible_row(selector: &str) -> Option<web_sys::Element> {
+    let rows = document().query_selector_all(selector).ok()?;
+    let mut rows = (0..rows.length()).filter_map(|index| rows.item(index)?.dyn_into().ok());
+    rows.find(|row: &web_sys::Element| row.client_height() > 0)
 }
 
 pub(crate) fn slice_rows<K: Clone>(keys: &[K], range: Range<usize>) -> Vec<K> {

@@ -6,10 +6,10 @@ use leptos::attr::Attribute;
 use leptos::prelude::*;
 use zooscope_protocol::View;
 
-use crate::browser::closest_target;
+use crate::browser::{after_dialog_closes, closest_target};
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, ListState, dynamic, icon, latest, loading_state,
-    no_matches, option_control, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, ListState, dynamic, focus_selected_row, icon, latest,
+    loading_state, no_matches, option_control, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
 use crate::router::{Page, Router, UrlOption};
@@ -247,6 +247,12 @@ pub(crate) fn split_page(
     selected: Memo<Option<String>>,
     detail: fn(String) -> AnyView,
 ) -> AnyView {
+    // The search dialog returns the focus to the row that had it before.
+    Effect::new(move || {
+        selected.track();
+        after_dialog_closes(focus_selected_row);
+    });
+
     let detail = dynamic(move || selected.get().map(detail));
     view! { <div class="split" class:open=move || selected.read().is_some()>{list} {detail}</div> }
         .into_any()

@@ -54,6 +54,8 @@ struct TreeState {
     directories: OpenDirectories,
     rows: Memo<TreeRows>,
     selected: Memo<Option<String>>,
+    /// The directory whose children a filter selects, while there is a filter.
+    filtered: Memo<Option<String>>,
     /// The key of the only row in the tab order.
     tab_stop: Memo<String>,
     /// The path of the row to focus as soon as it is loaded.
@@ -79,23 +81,25 @@ pub(crate) fn Tree() -> impl IntoView {
     let dialogs = TreeDialogs::new(None);
     let tab_stop = Memo::new(move |_| tab_stop(&rows.read(), &selected.read(), handle));
 
-    let tree = TreeState {
-        directories,
-        rows,
-        selected,
-        tab_stop,
-        focus: RwSignal::new(None),
-        dialogs,
-    };
-
     let order = sort_order();
-    let filtered = filtered_directory(tree);
+    let filtered = filtered_directory(directories, selected);
 
     let listing = Memo::new(move |_| Listing {
         sort: order.get(),
         filtered: filtered.get(),
         query: router.query("q").trim().to_owned(),
     });
+
+    let tree = TreeState {
+        directories,
+        rows,
+        selected,
+        filtered: Memo::new(move |_| filtered.get().filter(|_| !listing.read().query.is_empty())),
+        tab_stop,
+        focus: RwSignal::new(None),
+        dialogs,
+    };
+
     directories.load("/", 0, None);
     Effect::new(move || {
         let listing = listing.get();
@@ -208,17 +212,20 @@ fn sort_order() -> Memo<ChildSort> {
 }
 
 /// The selected znode, or its parent if it has no children. `None` until this is known.
-fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
+fn filtered_directory(
+    directories: OpenDirectories,
+    selected: Memo<Option<String>>,
+) -> Memo<Option<String>> {
     type Directory = (Option<String>, Option<String>);
 
     let router = expect_context::<Router>();
     let known = Memo::new(move |before: Option<&Directory>| {
-        let selected = tree.selected.get();
+        let selected = selected.get();
         let Some(path) = selected.as_deref().filter(|path| *path != "/") else {
             return (selected, Some("/".to_owned()));
         };
 
-        let directory = match tree.directories.child(path) {
+        let directory = match directories.child(path) {
             Some(child) if child.num_children == 0 => parent_path(path).map(str::to_owned),
             Some(_) => Some(path.to_owned()),
             // The filter may hide the znode itself.

@@ -132,6 +132,11 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     } = row;
     let is_chosen = Memo::new(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
 
+    let is_match = move || {
+        let filtered = tree.filtered.read();
+        filtered.is_some() && filtered.as_deref() == parent_path(&path.read_value())
+    };
+
     // The sizes of directories change constantly.
     let own_state = Memo::new(move |_| {
         child
@@ -155,6 +160,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             role="treeitem"
             tabindex=tabindex
             data-row=""
+            data-match=is_match
             data-testid="tree-row"
             data-path=key
             attr:aria-level=(depth + 1).to_string()
