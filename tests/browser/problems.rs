@@ -6,6 +6,7 @@ use harness::browser::Browser;
 use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
+use zooscope_protocol::LockKind;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_text, row_paths};
@@ -51,6 +52,11 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
             "data-code",
             &["deadlock"],
         )
+        .await;
+
+    // Both locks are used for the first time, so they might be elections.
+    browser
+        .wait_for_count(&format!("{deadlock} [data-testid=mark-election]"), 2)
         .await;
 
     browser
@@ -163,6 +169,44 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         .wait_for_text("[data-testid=incident]", "the holder hangs")
         .await;
     assert_report_is_copied(&browser, &culprit).await;
+
+    // kazoo does not tell the old holder, so it stays a problem of its own.
+    let note = format!("{ROW}[data-code=released_holder_alive]");
+    open_screen(&browser, &fixture.console, "problems").await;
+    browser.wait_for_text(&note, "my-identifier").await;
+    check_appearance(&browser, "released-holder").await;
+
+    browser
+        .click_selector(&format!("{note} [data-testid=problem-dismiss]"))
+        .await;
+    browser
+        .wait_until_gone(&format!("{note}[data-state=open]"))
+        .await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn election_without_evidence_is_marked_from_the_banner() {
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    kazoo
+        .queue_for_lock(&fixture.client().await, "/app/poller", &["ann", "bob"])
+        .await;
+
+    open_screen(&browser, &fixture.console, "overview").await;
+    let mark = format!("{BANNER} [data-testid=mark-election]");
+    browser.wait_until_enabled(&mark, true).await;
+    browser
+        .wait_for_texts(BANNER, &["ann has held /app/poller", "1 client waits"])
+        .await;
+    check_appearance(&browser, "lock-or-election").await;
+
+    browser.click_selector(&mark).await;
+    browser.wait_until_gone(BANNER).await;
+
+    let lock = fixture.console.lock("/app/poller").await.unwrap().lock;
+    assert_eq!(lock.kind, LockKind::Election);
     browser.close().await;
 }
 
