@@ -30,6 +30,8 @@ const MAX_HOLDS: usize = 15;
 const MIN_HOLDS: usize = 5;
 /// An election has a few short terms now and then, for example while its candidates start.
 const MIN_SHORT_HOLDS: usize = 10;
+/// Holds that end closer than this may have the same cause.
+const SAME_END_MS: u64 = 2_000;
 
 impl UsualHolds {
     /// Beyond this number, the half with the fewest and oldest holds is forgotten.
@@ -51,12 +53,17 @@ impl UsualHolds {
         })
     }
 
-    /// Takes logarithmic time, amortised.
+    /// Takes logarithmic time, amortised. Holds of siblings that overlap and end together count as one: a process that leads many
+    /// shards ends all its terms when it stops.
     pub(crate) fn add(&mut self, lock: &ZnodePath, duration_ms: u64, at: Timestamp) {
         let family = family(lock);
         let earlier = self.0.get(&family);
-        let earlier = earlier.map_or(&[][..], |recent| &recent.durations_ms);
+        let since_last_ms = earlier.map(|recent| recent.at.millis_until(at));
+        if since_last_ms.is_some_and(|ms| ms < duration_ms.min(SAME_END_MS)) {
+            return;
+        }
 
+        let earlier = earlier.map_or(&[][..], |recent| &recent.durations_ms);
         let kept = &earlier[earlier.len().saturating_sub(MAX_HOLDS - 1)..];
         let durations_ms = [kept, &[u32::try_from(duration_ms).unwrap_or(u32::MAX)]].concat();
         self.insert(family, RecentHolds { at, durations_ms });
@@ -186,10 +193,14 @@ mod tests {
     fn short_lived_directories_do_not_displace_a_busy_lock() {
         let busy = path("/locks/busy");
         let mut holds = UsualHolds::default();
-        (0..20).for_each(|second| holds.add(&busy, 400, Timestamp(second)));
+        (0..20).for_each(|second| holds.add(&busy, 400, Timestamp(second * 1_000)));
 
         for number in 0..5 * UsualHolds::MAX_FAMILIES {
-            holds.add(&path(&format!("/jobs/{number}/lock")), 10, Timestamp(100));
+            holds.add(
+                &path(&format!("/jobs/{number}/lock")),
+                10,
+                Timestamp(100_000),
+            );
             assert!(holds.0.len() <= UsualHolds::MAX_FAMILIES);
         }
 

@@ -52,6 +52,13 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
+        // A slow lock makes its clients wait, but a holder that takes the usual time is not to blame.
+        let usual_ms = state.usual_holds().usual_ms(path);
+        let is_usual = usual_ms.is_some_and(|usual| held_s < 2 * u64::from(usual) / 1_000);
+        if is_usual && !state.may_be_election(path) {
+            continue;
+        }
+
         let holder = state
             .directory(path)
             .and_then(|directory| lock.rule.holders(&directory, 1).pop());
@@ -63,7 +70,7 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             since: tenure.since,
             is_seen: tenure.seen,
             held_s: round_down(held_s),
-            usual_ms: state.usual_holds().usual_ms(path),
+            usual_ms,
             waiter_count: lock.counts.waiter_count,
         };
         let (fact, severity) = match state.may_be_election(path) {

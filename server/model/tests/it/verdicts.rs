@@ -191,6 +191,47 @@ fn hold_without_evidence_has_facts_and_both_cures() {
 }
 
 #[test]
+fn restart_of_a_leader_of_many_shards_shows_no_lock() {
+    let mut run = Run::new();
+    let shards: Vec<String> = (0..12)
+        .map(|shard| format!("/shards/shard-{shard}"))
+        .collect();
+    let terms: Vec<String> = shards
+        .iter()
+        .map(|shard| run.join(shard, KAZOO, 1))
+        .collect();
+    for shard in &shards {
+        run.join(shard, KAZOO, 2);
+    }
+
+    run.change(|zk| terms.iter().for_each(|term| zk.delete(term)));
+    for shard in &shards {
+        run.join(shard, KAZOO, 3);
+    }
+    run.wait(700);
+
+    assert_eq!(run.verdicts(), [UNSURE; 12]);
+}
+
+#[test]
+fn holder_that_takes_the_usual_time_is_not_blamed() {
+    let mut run = Run::new();
+    for _ in 0..10 {
+        let holder = run.join("/locks/report", KAZOO, 1);
+        run.wait(35);
+        run.leave(&holder);
+    }
+
+    run.join("/locks/report", KAZOO, 1);
+    run.join("/locks/report", KAZOO, 2);
+    run.wait(35);
+    assert_eq!(run.verdicts(), [(FindingCode::WaitingLong, Severity::Warn)]);
+
+    run.wait(60);
+    assert_eq!(run.verdicts(), [STUCK]);
+}
+
+#[test]
 fn declaration_outranks_name_and_short_holds() {
     let mark = |name: &str, path: &str, kind| Declaration {
         kind: Some(kind),
