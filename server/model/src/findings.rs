@@ -27,7 +27,6 @@ mod watches;
 pub(crate) use locks::{changes_hands, contended_locks};
 
 const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
-    leaders::leader_flapping,
     leaders::released_holder_alive,
     libraries::two_libraries,
     locks::held_long,
@@ -45,6 +44,7 @@ const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
     queues::taken_long,
     queues::poison_loop,
     systems::lasting_symptoms,
+    leaders::leader_flapping,
     watches::never_wakes,
     watches::watches_later,
     watches::holder_waits,
