@@ -1,7 +1,5 @@
 //! Problems in the stream, their culprits, and their reports.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use harness::lock_fixture::release_action;
 use harness::stream::StreamClient;
 use harness::zookeeper::{options, wait_for_children};
@@ -22,11 +20,6 @@ use crate::auth::start_with_users;
 
 /// A hold is a warning after two seconds, and so is a wait.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 2, 3600]\nwaiting_s = [1, 2, 3600]\n";
-
-fn now() -> Timestamp {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    Timestamp(elapsed.as_millis().try_into().unwrap())
-}
 
 fn open_problems() -> View {
     View::Problems(ProblemFilter {
@@ -67,7 +60,7 @@ async fn stream_follows_problems_through_an_outage() {
     stream
         .wait_for(row, "the row names the holder", names_holder)
         .await;
-    let stuck_at = now();
+    let stuck_at = zooscope::clock::now();
 
     proxy.cut();
     let is_down = list_where(|list| {

@@ -507,7 +507,7 @@ fn all_kazoo_contenders_hold_at_the_last_number() {
         run.change(|zk| {
             zk.ephemeral(&lower, 9);
             (1..=3).for_each(|object| {
-                zk.ephemeral(&contender(prefix, object, i32::MAX), object.into())
+                zk.ephemeral(&contender(prefix, object, i32::MAX), object.into());
             });
         });
         assert_eq!(lock_at(&run.now, "/l").held_by, 1);
