@@ -66,7 +66,7 @@ async fn solr_is_judged_correctly() {
     judge.finish();
 }
 
-/// The old overseer goes on, and the next candidate cannot take over.
+/// The old overseer keeps working, and the next candidate cannot take over.
 async fn overseer_loses_its_candidate(solr: &Solr, client: &Client, judge: &Judge) {
     let overseer = solr.overseer().await;
     delete_first_candidate(client, OVERSEER_ELECTION).await;

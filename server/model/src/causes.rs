@@ -158,7 +158,7 @@ impl<'a> Subjects<'a> {
         }
     }
 
-    /// Whether a finding is no problem by itself. An info at an election is none, because its leader is at work.
+    /// Whether a finding is too minor to be a problem by itself, such as an info at an election that has a leader.
     fn is_harmless(&self, index: usize) -> bool {
         let finding = &self.findings[index];
         let is_election = |path: &ZnodePath| {
