@@ -3,20 +3,18 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use crate::child::Child;
 
 const DEBIAN_LIBRARIES: &str = "/usr/share/java";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Another process may take a free port before ZooKeeper does.
-const PORT_ATTEMPTS: usize = 3;
 
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -94,9 +92,47 @@ pub struct PrivateZooKeeper {
     child: Option<Child>,
     class_path: OsString,
     options: Options,
-    port: u16,
-    admin_port: Option<u16>,
+    port: Port,
+    admin_port: Option<Port>,
     directory: tempfile::TempDir,
+}
+
+#[derive(Debug)]
+struct Port {
+    number: u16,
+    /// Keeps a free port from other processes while the server starts or is stopped. Linux assigns no port that is bound, but lets
+    /// a server listen beside a socket that does not. Other systems don't, so there the port stays unreserved.
+    _reservation: Option<TcpSocket>,
+}
+
+impl Port {
+    fn given_or_free(given: Option<u16>, address: IpAddr) -> Result<Self, Error> {
+        let Some(number) = given else {
+            return Self::reserve(address).map_err(|source| Error::Io {
+                context: "looking for a free port",
+                source,
+            });
+        };
+
+        Ok(Self {
+            number,
+            _reservation: None,
+        })
+    }
+
+    fn reserve(address: IpAddr) -> io::Result<Self> {
+        let socket = match address {
+            IpAddr::V4(_) => TcpSocket::new_v4()?,
+            IpAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        socket.set_reuseaddr(true)?;
+        socket.bind(SocketAddr::new(address, 0))?;
+
+        Ok(Self {
+            number: socket.local_addr()?.port(),
+            _reservation: cfg!(target_os = "linux").then_some(socket),
+        })
+    }
 }
 
 impl PrivateZooKeeper {
@@ -106,59 +142,45 @@ impl PrivateZooKeeper {
     /// If Java or ZooKeeper is not installed, the data directory cannot be written, or the server exits or times out during its start.
     pub async fn start(options: Options) -> Result<Self, Error> {
         let class_path = find_class_path(options.home.as_deref(), options.admin_server)?;
-        let mut attempt = 1;
-        loop {
-            let directory = tempfile::Builder::new()
-                .prefix("zooscope-zookeeper-")
-                .tempdir()
-                .map_err(|source| Error::Io {
-                    context: "making ZooKeeper's data directory",
-                    source,
-                })?;
+        let directory = tempfile::Builder::new()
+            .prefix("zooscope-zookeeper-")
+            .tempdir()
+            .map_err(|source| Error::Io {
+                context: "making ZooKeeper's data directory",
+                source,
+            })?;
 
-            let or_free = |port: Option<u16>| port.map_or_else(|| free_port(options.address), Ok);
-            let port = or_free(options.port)?;
-            let admin_port = if options.admin_server {
-                Some(or_free(options.admin_port)?)
-            } else {
-                None
-            };
-            let mut server = Self {
-                child: None,
-                class_path: class_path.clone(),
-                options: options.clone(),
-                port,
-                admin_port,
-                directory,
-            };
-            server.write_configuration()?;
+        let port = Port::given_or_free(options.port, options.address)?;
+        let admin_port = options
+            .admin_server
+            .then(|| Port::given_or_free(options.admin_port, options.address))
+            .transpose()?;
 
-            match server.run().await {
-                Ok(()) => return Ok(server),
-                Err(Error::Exited(log))
-                    if options.port.is_none()
-                        && attempt < PORT_ATTEMPTS
-                        && log.contains("Address already in use") =>
-                {
-                    attempt += 1;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        let mut server = Self {
+            child: None,
+            class_path,
+            options,
+            port,
+            admin_port,
+            directory,
+        };
+        server.write_configuration()?;
+        server.run().await?;
+        Ok(server)
     }
 
     /// The connect string: `127.0.0.1:PORT`.
     pub fn connect(&self) -> String {
-        SocketAddr::new(self.options.address, self.port).to_string()
+        SocketAddr::new(self.options.address, self.port()).to_string()
     }
 
     pub fn port(&self) -> u16 {
-        self.port
+        self.port.number
     }
 
     /// `None` unless [`Options::admin_server`] is set.
     pub fn admin_port(&self) -> Option<u16> {
-        self.admin_port
+        self.admin_port.as_ref().map(|port| port.number)
     }
 
     /// Contains the data, `zoo.cfg` and `zookeeper.log`.
@@ -224,7 +246,7 @@ impl PrivateZooKeeper {
     /// If the connection fails, or the exchange takes more than 5 seconds.
     pub async fn four_letter_word(&self, word: &str) -> io::Result<String> {
         let exchange = async {
-            let mut stream = TcpStream::connect((self.options.address, self.port)).await?;
+            let mut stream = TcpStream::connect((self.options.address, self.port())).await?;
             stream.write_all(word.as_bytes()).await?;
             let mut answer = Vec::new();
             stream.read_to_end(&mut answer).await?;
@@ -252,7 +274,7 @@ impl PrivateZooKeeper {
             "initLimit=20".to_owned(),
             "syncLimit=10".to_owned(),
             format!("dataDir={}", data.display()),
-            format!("clientPort={}", self.port),
+            format!("clientPort={}", self.port()),
             format!("clientPortAddress={}", self.options.address),
             "maxClientCnxns=0".to_owned(),
             "4lw.commands.whitelist=*".to_owned(),
@@ -262,7 +284,7 @@ impl PrivateZooKeeper {
             "preAllocSize=4096".to_owned(),
         ];
 
-        if let Some(port) = self.admin_port {
+        if let Some(port) = self.admin_port() {
             lines.push(format!("admin.serverAddress={}", self.options.address));
             lines.push(format!("admin.serverPort={port}"));
         }
@@ -334,7 +356,7 @@ impl PrivateZooKeeper {
         self.child = Some(child);
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
-            // The answer contains "Mode:" once the server serves. Another process may have taken the port, so check this one too.
+            // The answer contains "Mode:" once the server serves.
             let is_serving = self
                 .four_letter_word("srvr")
                 .await
@@ -432,17 +454,6 @@ fn contains_zookeeper_jar(directory: &Path) -> bool {
     })
 }
 
-/// Finds a port that is free at this moment.
-fn free_port(address: IpAddr) -> Result<u16, Error> {
-    TcpListener::bind((address, 0))
-        .and_then(|listener| listener.local_addr())
-        .map(|address| address.port())
-        .map_err(|source| Error::Io {
-            context: "looking for a free port",
-            source,
-        })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -463,6 +474,26 @@ mod tests {
                 .contains(&home.path().display().to_string()),
             "{error}"
         );
+    }
+
+    /// Linux picks from about 7,000 ports, so without reservations one attempt in 70 would fail.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn free_port_is_not_assigned_again() {
+        use std::collections::BTreeSet;
+        use std::net::TcpListener;
+
+        let address = Ipv4Addr::LOCALHOST.into();
+        let ports: Vec<Port> = (0..100)
+            .map(|_| Port::given_or_free(None, address).unwrap())
+            .collect();
+        let numbers: BTreeSet<u16> = ports.iter().map(|port| port.number).collect();
+
+        for _ in 0..1_000 {
+            let other = TcpListener::bind((address, 0)).unwrap();
+            assert!(!numbers.contains(&other.local_addr().unwrap().port()));
+        }
+        TcpListener::bind((address, ports[0].number)).expect("its server can listen");
     }
 
     #[test]
