@@ -26,7 +26,7 @@ pub(crate) use failed_attempts::FailedAttempts;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 use queue_growth::QueueGrowth;
-pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
+pub(crate) use returning_items::{RETURN_WINDOW_MS, ReturningItem, ReturningItems, ZnodeId};
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use imbl::OrdMap;
+use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, LockKind, Member, MemberState, Queue, RevisionId, SessionId, Severity,
@@ -14,7 +16,9 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
-use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
+use crate::observations::{
+    Observations, RETURN_WINDOW_MS, ReturningItem, ShortTerms, StalledWaiter, ZnodeId,
+};
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::released_holders::ReleasedHolder;
@@ -101,6 +105,28 @@ impl Default for Thresholds {
 }
 
 impl Thresholds {
+    /// How long a console that has just started may need to warn about a fault that goes on.
+    pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
+        /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
+        const LEAD_IN_S: u64 = 180;
+        const MAX_S: u64 = 7 * 24 * 3_600;
+
+        let seconds = match threshold {
+            Threshold::Abandoned => self.abandoned,
+            // The first period only gives the low to compare with, and some others may show no rise.
+            Threshold::Growing => self.growing.saturating_mul(2),
+            Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
+            Threshold::LeaderChanges => {
+                (u64::from(self.leader_changes) + 1) * ShortTerms::MAX_TERM_MS / 1_000
+            }
+            Threshold::Queue => self.queue,
+            Threshold::Returns => RETURN_WINDOW_MS / 1_000,
+            Threshold::Waiting => self.waiting.warn.max(LEAD_IN_S),
+            Threshold::Wedged => self.wedged,
+        };
+        Duration::from_secs(seconds.min(MAX_S))
+    }
+
     /// A hold is short if it ends before it is worth an info.
     pub(crate) fn short_hold_ms(&self) -> u64 {
         self.held.info.saturating_mul(1_000)

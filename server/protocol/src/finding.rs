@@ -16,7 +16,7 @@ pub use facts::{
     FindingCode, FindingFact, ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period,
     QuotaUnit, RetryEvidence,
 };
-pub use profile::{Evidence, Figure, FindingRole, Profile};
+pub use profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 
 /// A problem that the console has detected. In JSON the fields of its statement are at the top level.
 ///

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
+use zooscope_model::Thresholds;
 use zooscope_protocol::finding::{Evidence, FindingRole};
 use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
@@ -34,6 +35,8 @@ pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
     /// The open incidents, each with the time since which its cause is gone.
     open: BTreeMap<u64, Option<ClockReading>>,
+    /// How long the incidents from before a restart may need to appear again. It counts from the first live data.
+    restart_delays: HashMap<u64, Duration>,
     /// When the causes that may become incidents were first seen.
     candidates: HashMap<ProblemKey, ClockReading>,
     /// The candidates with a culprit. They stay a little longer, because the mirror shows a release before its outcome is known.
@@ -74,22 +77,24 @@ impl DueAlert {
 }
 
 impl Incidents {
-    /// Continues after a restart. `queue_threshold` is how long findings about queues need to appear again.
+    /// Continues after a restart.
     pub(super) fn load(
         records: Vec<IncidentRecord>,
-        queue_threshold: Duration,
+        thresholds: &Thresholds,
         now: ClockReading,
     ) -> Self {
         let mut incidents = Self::default();
         for record in records {
             if record.until.is_none() {
-                let delay = match record.finding.about {
-                    _ if record.finding.is_about_ensemble() => Some(ENSEMBLE_SAMPLES_DURATION),
-                    FindingScope::Queue(_) => Some(queue_threshold),
-                    _ => None,
-                };
-                let gone_since = delay.map(|delay| not_before(now, delay));
+                let is_about_ensemble = record.finding.is_about_ensemble();
+                let gone_since =
+                    is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION));
                 incidents.open.insert(record.id, gone_since);
+
+                let delay = time_to_detect(&record, thresholds);
+                incidents
+                    .restart_delays
+                    .extend(delay.map(|delay| (record.id, delay)));
             }
             if record.is_resolution_withheld {
                 incidents.withheld.insert(record.id);
@@ -110,12 +115,14 @@ impl Incidents {
                 continue;
             };
 
-            *gone_since = if finding.profile().evidence == Evidence::Reports {
-                Some(not_before(now, WATCH_REPORTS_DURATION))
-            } else {
-                // After a restart, findings about queues still need their time.
-                gone_since.filter(|since| since.instant > now.instant)
-            };
+            let needs_reports = finding.profile().evidence == Evidence::Reports;
+            let delays = [
+                needs_reports.then_some(WATCH_REPORTS_DURATION),
+                self.restart_delays.remove(id),
+                gone_since.and_then(|since| since.instant.checked_duration_since(now.instant)),
+            ];
+            let longest = delays.into_iter().flatten().max();
+            *gone_since = longest.map(|delay| not_before(now, delay));
         }
     }
 
@@ -275,6 +282,9 @@ impl Incidents {
             if !is_live && !record.finding.is_about_ensemble() {
                 return true;
             }
+
+            // A cure that the console has seen needs no time to confirm.
+            gone_since.take_if(|since| since.instant > now.instant && is_cured(record, since.time));
 
             let since = *gone_since.get_or_insert(now);
             if now.instant.saturating_duration_since(since.instant) < min_duration(&record.finding)
@@ -557,6 +567,24 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     }
 }
 
+/// `None` if none of its findings rests on changes that a restarted console must see again.
+fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
+    let times = record
+        .findings()
+        .map(|finding| match finding.profile().evidence {
+            Evidence::Changes(threshold) => Some(thresholds.time_to_detect(threshold)),
+            Evidence::Tree | Evidence::Reports | Evidence::Ensemble => None,
+        });
+    times.flatten().max()
+}
+
+/// Whether its culprits are gone, or a user has acted on it after a time.
+fn is_cured(record: &IncidentRecord, after: Timestamp) -> bool {
+    let mut culprits = record.culprits.iter();
+    let have_left = !record.culprits.is_empty() && culprits.all(|culprit| culprit.end.is_some());
+    have_left || record.acted_at > Some(after)
+}
+
 /// Whether a problem that returns at this time flaps.
 fn flaps(earlier: &IncidentRecord, at: Timestamp) -> bool {
     earlier.announced.is_some() && !is_long_over(earlier, at)
@@ -675,6 +703,11 @@ mod tests {
             }
 
             alerts
+        }
+
+        fn restart(&mut self, records: Vec<IncidentRecord>) {
+            self.incidents = Incidents::load(records, &Thresholds::default(), self.now());
+            self.incidents.resume(self.now());
         }
 
         fn newest(&self) -> IncidentRecord {
@@ -867,7 +900,7 @@ mod tests {
         // The last incident ended at 540 s. Its withheld resolution survives a restart.
         let records = run.incidents.records().into_iter();
         let records = records.map(Arc::unwrap_or_clone).collect();
-        run.incidents = Incidents::load(records, Duration::ZERO, run.now());
+        run.restart(records);
         assert_eq!(run.run(600, &[]), ["1140-Warn"]);
         assert_eq!((run.newest().id, run.newest().alert_id()), (5, 2));
 
@@ -1023,7 +1056,7 @@ mod tests {
         let before: Vec<_> = run.incidents.records();
         run.second += 100;
         let records = database.read(read).unwrap();
-        run.incidents = Incidents::load(records, Duration::from_secs(300), run.now());
+        run.restart(records);
         assert_eq!(run.incidents.records(), before);
         assert_eq!(
             run.run(5, &findings[..1]),
@@ -1037,6 +1070,43 @@ mod tests {
             "the finding about the queue needs time to appear again"
         );
         assert_eq!(run.run(200, &[]).len(), 1);
+    }
+
+    #[test]
+    fn restart_waits_for_findings_that_need_time() {
+        let path = ZnodePath::parse("/l").unwrap();
+        let restarted = |code| {
+            let findings = [finding(
+                code,
+                Severity::Warn,
+                FindingScope::Lock(path.clone()),
+            )];
+            let mut run = Simulation::new();
+            run.run(12, &findings);
+            run.restart(vec![run.newest()]);
+            (run, findings)
+        };
+
+        for (code, seconds) in [
+            (FindingCode::TurnedAway, 420),
+            (FindingCode::QueueGrows, 840),
+            (FindingCode::LeaderFlapping, 600),
+            (FindingCode::PublishedLeaderDiffers, 30),
+            (FindingCode::WedgedSemaphore, 120),
+        ] {
+            let (mut run, findings) = restarted(code);
+            assert_eq!(run.run(seconds, &[]), [""; 0], "{code:?}");
+            assert_eq!(run.run(20, &findings), [""; 0], "{code:?} continues");
+            assert_eq!(run.run(20, &[]).len(), 1, "{code:?} ends");
+
+            let (mut run, _) = restarted(code);
+            assert_eq!(run.run(1_300, &[]).len(), 1, "{code:?} has ended meanwhile");
+
+            let (mut run, _) = restarted(code);
+            run.run(1, &[]);
+            run.incidents.record_action(&path, run.now().time);
+            assert_eq!(run.run(11, &[]).len(), 1, "{code:?} is cured");
+        }
     }
 
     #[test]

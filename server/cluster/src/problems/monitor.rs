@@ -93,7 +93,6 @@ impl Monitor {
     ) -> rusqlite::Result<Self> {
         let cluster = &options.name;
         let database = SummaryDatabase::open(&options.data_dir, cluster, mirror.clock())?;
-        let queue_threshold = Duration::from_secs(options.thresholds.queue);
 
         let records = read_or_log(&database, cluster, "incidents", incidents::read);
         let saved_holds = read_or_log(&database, cluster, "holds", usual_holds::read);
@@ -101,7 +100,7 @@ impl Monitor {
         mirror.restore_usual_holds(saved_holds.clone());
         mirror.add_released_holders(&released);
 
-        let incidents = Incidents::load(records, queue_threshold, mirror.clock().read());
+        let incidents = Incidents::load(records, &options.thresholds, mirror.clock().read());
         Ok(Self {
             cluster: cluster.clone(),
             mirror,

@@ -29,7 +29,7 @@ pub(crate) struct ShortTerms {
 }
 
 impl ShortTerms {
-    const MAX_TERM_MS: u64 = 60_000;
+    pub(crate) const MAX_TERM_MS: u64 = 60_000;
     /// Limits the memory if a program holds an election for each piece of work.
     const MAX_ELECTIONS: usize = 10_000;
 

@@ -58,7 +58,7 @@ pub(crate) struct ReturningItem {
 }
 
 /// The threshold for returns applies within this window.
-const WINDOW_MS: u64 = 600_000;
+pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 /// Distinguishes a requeue from a producer that repeats the same data.
 const QUICK_RETURN_MS: u64 = 250;
 /// Shorter data does not identify an item.
@@ -280,18 +280,21 @@ impl ReturningItem {
 
     fn is_returning(&self, times: u32, now: Timestamp) -> bool {
         let period = self.since.millis_until(self.last);
-        let is_frequent = u64::from(self.times) * WINDOW_MS >= u64::from(times) * period;
+        let is_frequent = u64::from(self.times) * RETURN_WINDOW_MS >= u64::from(times) * period;
         // An item that is away for much longer than before was processed or moved.
-        let max_absence = (period / u64::from(self.times.max(1)) * 3 + 5_000).min(WINDOW_MS);
+        let max_absence = (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS);
         let is_recent = self
             .away_since
             .is_none_or(|away| away.millis_until(now) <= max_absence);
-        self.times >= times && is_frequent && is_recent && self.last.millis_until(now) <= WINDOW_MS
+        self.times >= times
+            && is_frequent
+            && is_recent
+            && self.last.millis_until(now) <= RETURN_WINDOW_MS
     }
 }
 
 fn is_old(at: Timestamp, now: Timestamp) -> bool {
-    at.millis_until(now) > WINDOW_MS
+    at.millis_until(now) > RETURN_WINDOW_MS
 }
 
 /// `None` if the data does not identify an item.

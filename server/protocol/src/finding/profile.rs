@@ -42,12 +42,27 @@ pub enum FindingRole {
 /// The source of a finding. It decides how long the finding needs to appear again after an interruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
-    /// The znodes, and how they have changed.
+    /// The znodes as they are.
     Tree,
+    /// How the znodes have changed since the console's start, for as long as a threshold says.
+    Changes(Threshold),
     /// The servers' reports about sessions and watches.
     Reports,
     /// The samples of the ensemble, which continue while the mirror is not live.
     Ensemble,
+}
+
+/// A key of `[thresholds]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Threshold {
+    Abandoned,
+    Growing,
+    Held,
+    LeaderChanges,
+    Queue,
+    Returns,
+    Waiting,
+    Wedged,
 }
 
 /// A duration that lists show for each lock or queue.
@@ -63,60 +78,61 @@ impl FindingCode {
     #[rustfmt::skip]
     pub const fn profile(self) -> Profile {
         use CureKind::{DeadLetter, Dismiss, GiveBack, Release};
-        use Evidence::{Ensemble, Reports, Tree};
+        use Evidence::{Changes, Ensemble, Reports, Tree};
         use Figure::{LongestWait, OldestItem, TimeHeld};
         use FindingRole::{Deadlock, DoubtsHolders, ExplainsStall, Fault, FollowsLostServer, Hold, LostServer, Outage, Routine, Wait};
+        use Threshold::{Abandoned, Growing, Held, LeaderChanges, Queue, Returns, Waiting, Wedged};
 
         let (role, evidence, cure, figure) = match self {
-            Self::BlockedQueue =>           (ExplainsStall,     Tree,     None,             Some(OldestItem)),
-            Self::BlockedSemaphore =>       (ExplainsStall,     Tree,     None,             None),
-            Self::Deadlock =>               (Deadlock,          Tree,     Some(Release),    None),
-            Self::EnsembleDown =>           (Outage,            Ensemble, None,             None),
-            Self::FollowerLags =>           (Fault,             Ensemble, None,             None),
-            Self::ForeignChild =>           (DoubtsHolders,     Tree,     None,             None),
-            Self::GrowingName =>            (Fault,             Tree,     None,             None),
-            Self::HeldLong =>               (Hold,              Tree,     Some(Release),    Some(TimeHeld)),
-            Self::HeldLongOrElection =>     (Hold,              Tree,     Some(Release),    Some(TimeHeld)),
-            Self::Herd =>                   (Fault,             Reports,  None,             None),
-            Self::HolderDisconnected =>     (Fault,             Reports,  None,             None),
-            Self::HolderWaits =>            (DoubtsHolders,     Reports,  None,             None),
-            Self::HolderWithoutSession =>   (ExplainsStall,     Reports,  None,             None),
-            Self::InactiveMember =>         (Fault,             Tree,     None,             None),
-            Self::LeaderFlapping =>         (ExplainsStall,     Tree,     None,             None),
-            Self::LeakedContender =>        (ExplainsStall,     Tree,     None,             None),
-            Self::LeaseEnded =>             (Fault,             Tree,     None,             None),
-            Self::LeaseRuns =>              (Fault,             Tree,     None,             None),
-            Self::LeftOverDirectories =>    (Fault,             Tree,     None,             None),
-            Self::ListSize =>               (Fault,             Tree,     None,             None),
-            Self::MixedVersions =>          (Fault,             Ensemble, None,             None),
-            Self::NeverWakes =>             (ExplainsStall,     Reports,  None,             None),
-            Self::NoConsumer =>             (Fault,             Tree,     None,             Some(OldestItem)),
-            Self::NoLeader =>               (Fault,             Tree,     None,             None),
-            Self::PersistentContender =>    (Fault,             Tree,     None,             None),
-            Self::PersistentRegistration => (Fault,             Tree,     None,             None),
-            Self::PhantomWaiter =>          (Routine,           Reports,  None,             None),
-            Self::PoisonLoop =>             (ExplainsStall,     Tree,     Some(DeadLetter), None),
-            Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,     Some(Release),    None),
-            Self::PredecessorGone =>        (ExplainsStall,     Reports,  None,             None),
-            Self::PublishedLeaderDiffers => (DoubtsHolders,     Tree,     None,             None),
-            Self::QueueGrows =>             (Fault,             Tree,     None,             None),
-            Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble, None,             None),
-            Self::QuotaNearlyFull =>        (Fault,             Ensemble, None,             None),
-            Self::ReleasedHolderAlive =>    (Fault,             Reports,  Some(Dismiss),    None),
-            Self::RequestsPileUp =>         (Fault,             Ensemble, None,             None),
-            Self::SelfWait =>               (ExplainsStall,     Tree,     None,             None),
-            Self::SequenceEnd =>            (Fault,             Tree,     None,             None),
-            Self::ServerUnavailable =>      (LostServer,        Ensemble, None,             None),
-            Self::StuckHead =>              (Fault,             Tree,     None,             Some(OldestItem)),
-            Self::TakenIdle =>              (Fault,             Reports,  Some(GiveBack),   None),
-            Self::TakenLong =>              (ExplainsStall,     Tree,     Some(GiveBack),   None),
-            Self::TakenOrphan =>            (Fault,             Tree,     None,             None),
-            Self::TurnedAway =>             (Wait,              Tree,     Some(Release),    None),
-            Self::TwoLibraries =>           (DoubtsHolders,     Tree,     None,             None),
-            Self::WaitingLong =>            (Wait,              Tree,     None,             Some(LongestWait)),
-            Self::WatchesLater =>           (ExplainsStall,     Reports,  None,             None),
-            Self::WedgedSemaphore =>        (ExplainsStall,     Tree,     None,             None),
-            Self::ZxidWentBack =>           (Fault,             Tree,     None,             None),
+            Self::BlockedQueue =>           (ExplainsStall,     Tree,                   None,             Some(OldestItem)),
+            Self::BlockedSemaphore =>       (ExplainsStall,     Changes(Wedged),        None,             None),
+            Self::Deadlock =>               (Deadlock,          Tree,                   Some(Release),    None),
+            Self::EnsembleDown =>           (Outage,            Ensemble,               None,             None),
+            Self::FollowerLags =>           (Fault,             Ensemble,               None,             None),
+            Self::ForeignChild =>           (DoubtsHolders,     Tree,                   None,             None),
+            Self::GrowingName =>            (Fault,             Tree,                   None,             None),
+            Self::HeldLong =>               (Hold,              Tree,                   Some(Release),    Some(TimeHeld)),
+            Self::HeldLongOrElection =>     (Hold,              Tree,                   Some(Release),    Some(TimeHeld)),
+            Self::Herd =>                   (Fault,             Reports,                None,             None),
+            Self::HolderDisconnected =>     (Fault,             Reports,                None,             None),
+            Self::HolderWaits =>            (DoubtsHolders,     Reports,                None,             None),
+            Self::HolderWithoutSession =>   (ExplainsStall,     Reports,                None,             None),
+            Self::InactiveMember =>         (Fault,             Changes(Abandoned),     None,             None),
+            Self::LeaderFlapping =>         (ExplainsStall,     Changes(LeaderChanges), None,             None),
+            Self::LeakedContender =>        (ExplainsStall,     Tree,                   None,             None),
+            Self::LeaseEnded =>             (Fault,             Tree,                   None,             None),
+            Self::LeaseRuns =>              (Fault,             Tree,                   None,             None),
+            Self::LeftOverDirectories =>    (Fault,             Tree,                   None,             None),
+            Self::ListSize =>               (Fault,             Tree,                   None,             None),
+            Self::MixedVersions =>          (Fault,             Ensemble,               None,             None),
+            Self::NeverWakes =>             (ExplainsStall,     Reports,                None,             None),
+            Self::NoConsumer =>             (Fault,             Changes(Queue),         None,             Some(OldestItem)),
+            Self::NoLeader =>               (Fault,             Changes(Waiting),       None,             None),
+            Self::PersistentContender =>    (Fault,             Tree,                   None,             None),
+            Self::PersistentRegistration => (Fault,             Tree,                   None,             None),
+            Self::PhantomWaiter =>          (Routine,           Reports,                None,             None),
+            Self::PoisonLoop =>             (ExplainsStall,     Changes(Returns),       Some(DeadLetter), None),
+            Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,                   Some(Release),    None),
+            Self::PredecessorGone =>        (ExplainsStall,     Reports,                None,             None),
+            Self::PublishedLeaderDiffers => (DoubtsHolders,     Changes(Waiting),       None,             None),
+            Self::QueueGrows =>             (Fault,             Changes(Growing),       None,             None),
+            Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble,               None,             None),
+            Self::QuotaNearlyFull =>        (Fault,             Ensemble,               None,             None),
+            Self::ReleasedHolderAlive =>    (Fault,             Reports,                Some(Dismiss),    None),
+            Self::RequestsPileUp =>         (Fault,             Ensemble,               None,             None),
+            Self::SelfWait =>               (ExplainsStall,     Tree,                   None,             None),
+            Self::SequenceEnd =>            (Fault,             Tree,                   None,             None),
+            Self::ServerUnavailable =>      (LostServer,        Ensemble,               None,             None),
+            Self::StuckHead =>              (Fault,             Changes(Queue),         None,             Some(OldestItem)),
+            Self::TakenIdle =>              (Fault,             Reports,                Some(GiveBack),   None),
+            Self::TakenLong =>              (ExplainsStall,     Tree,                   Some(GiveBack),   None),
+            Self::TakenOrphan =>            (Fault,             Tree,                   None,             None),
+            Self::TurnedAway =>             (Wait,              Changes(Held),          Some(Release),    None),
+            Self::TwoLibraries =>           (DoubtsHolders,     Tree,                   None,             None),
+            Self::WaitingLong =>            (Wait,              Tree,                   None,             Some(LongestWait)),
+            Self::WatchesLater =>           (ExplainsStall,     Reports,                None,             None),
+            Self::WedgedSemaphore =>        (ExplainsStall,     Changes(Wedged),        None,             None),
+            Self::ZxidWentBack =>           (Fault,             Tree,                   None,             None),
         };
 
         Profile { role, evidence, cure, figure }
