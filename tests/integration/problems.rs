@@ -109,7 +109,7 @@ async fn wait_for_problem(
 }
 
 /// Waits until the report has a text. The recording is up to a second behind.
-async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
+pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
     let url = format!("/clusters/test/problems/at?key={key}");
 
     eventually(&format!("the report has `{part}`"), TIMEOUT, async || {

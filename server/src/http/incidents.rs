@@ -17,7 +17,7 @@ use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::{Event, EventKind, Finding, Timestamp, ZnodePath};
+use zooscope_protocol::{Event, EventKind, Finding, FindingFact, Timestamp, ZnodePath};
 use zooscope_system::error_chain;
 
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
@@ -214,7 +214,7 @@ fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
         kinds: kinds.collect(),
         concerns: Some(paths.collect()),
         outcome: Some(OutcomeFilter::IsNot(AuditOutcome::Denied)),
-        from: records().map(|record| record.since).min(),
+        from: records().map(first_action_at).min(),
         to: last.map(|last| Timestamp(last.0.saturating_add(1))),
         newest: true,
         ..Filter::default()
@@ -247,6 +247,19 @@ async fn read_actions(audit: &AuditLog, filter: Filter) -> Result<(Vec<Event>, b
 
 fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
     record.findings().flat_map(Finding::paths)
+}
+
+/// The start of an incident, or of the release that has caused it.
+fn first_action_at(record: &IncidentRecord) -> Timestamp {
+    let starts = record
+        .findings()
+        .filter_map(|finding| match finding.statement.fact()? {
+            FindingFact::ReleasedHolderAlive { released, .. } => {
+                Some(Timestamp(released.0.saturating_sub(ACTION_DELAY_MS)))
+            }
+            _ => None,
+        });
+    starts.fold(record.since, Timestamp::min)
 }
 
 /// The latest time at which an action can belong to an incident.
@@ -291,7 +304,7 @@ fn concerns(action: &Event, record: &IncidentRecord) -> bool {
 }
 
 fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: bool) -> Incident {
-    let period = record.since..=last_action_at(record);
+    let period = first_action_at(record)..=last_action_at(record);
     let is_related = |action: &&Event| period.contains(&action.at) && concerns(action, record);
     let actions = actions.iter().filter(is_related).cloned().collect();
 
@@ -311,7 +324,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
 mod tests {
     use zooscope_protocol::fact::Client;
     use zooscope_protocol::problem::Cause;
-    use zooscope_protocol::{FindingFact, FindingScope, Severity};
+    use zooscope_protocol::{FindingScope, Severity};
 
     use super::*;
 
