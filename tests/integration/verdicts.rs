@@ -9,6 +9,8 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::problem::{CureKind, ProblemList, ProblemRow};
 use zooscope_protocol::{FindingCode, Severity};
 
+use crate::problems::wait_for_report;
+
 /// Even on a busy machine, the holds of these tests are short.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [60, 60, 60]\nwaiting_s = [1, 1, 2]\n";
 
@@ -100,6 +102,17 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     let lock = fixture.console.lock("/locks/order-17").await.unwrap().lock;
     assert_eq!(lock.kind_evidence, KindEvidence::ShortHolds);
 
+    let url = fixture.console.url("");
+    for (command, part) in [
+        (&["locks"][..], "1 on standby"),
+        (&["who", "/app/leader"], "\nstandby  "),
+        (&["who", "/locks/deploy"], ": mutex or election, "),
+        (&["who", "/locks/order-17"], ", usually held for "),
+    ] {
+        let (_, output) = run_command(&[command, &["--url", &url]].concat()).await;
+        assert!(output.contains(part), "{output}");
+    }
+
     // Without a console there is no recording, so nothing shows that the orders are locks.
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("console.toml");
@@ -150,6 +163,14 @@ async fn released_holder_is_named_until_it_ends_or_is_dismissed() {
         rows[0].sentence
     );
     assert_eq!(kazoo.report().await.get("ann").unwrap().holds, Some(true));
+
+    // A dated line follows the heading only if there is an action.
+    wait_for_report(
+        &fixture.console,
+        "released_holder_alive:/a",
+        "## Actions\n\n- 2",
+    )
+    .await;
 
     fixture.console.stop().await;
     fixture.console.restart().await;

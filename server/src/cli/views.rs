@@ -10,7 +10,10 @@ use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::history::{
     ContenderEnd, LockTimeline, RecordedContender, RecordedPeriod, RecordingGap,
 };
-use zooscope_protocol::{Child, Lock, Member, MemberState, Queue, RefusalCode, Timestamp};
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{
+    Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp,
+};
 
 use super::client::{Client, from_json};
 use super::files::FilesFlags;
@@ -194,23 +197,45 @@ fn locks(mut page: Page<LockBody>) -> String {
         } else {
             "≥ "
         };
+        let is_election = lock.kind == LockKind::Election;
+        let longest_wait_ms = longest_wait_ms.filter(|_| !is_election);
         let longest_wait =
             cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
+        let waiters = match lock.waiter_count {
+            count @ 1.. if is_election => format!("{count} on standby"),
+            count => cell(count),
+        };
 
         [
             cell(&lock.path),
-            cell(lock.kind),
+            kind(&lock),
             holder(&lock),
             held,
-            cell(lock.waiter_count),
+            duration(lock.usual_hold_ms.map(u64::from)),
+            waiters,
             longest_wait,
         ]
     };
 
     table(
-        ["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"],
+        [
+            "LOCK",
+            "KIND",
+            "HOLDER",
+            "HELD",
+            "USUALLY",
+            "WAITERS",
+            "LONGEST WAIT",
+        ],
         page.items.into_iter().map(row),
     )
+}
+
+fn kind(lock: &Lock) -> String {
+    match lock.kind_evidence {
+        KindEvidence::Missing => "mutex or election".to_owned(),
+        _ => cell(lock.kind),
+    }
 }
 
 pub(super) fn holder(lock: &Lock) -> String {
@@ -290,8 +315,14 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
             ..
         } = member;
 
+        let state = match (lock.kind, state) {
+            (LockKind::Election, MemberState::Holding) => "leader".to_owned(),
+            (LockKind::Election, MemberState::Waiting) => "standby".to_owned(),
+            _ => cell(state),
+        };
+
         [
-            cell(state),
+            state,
             cell(identity),
             cell(session),
             cell(client),
@@ -302,9 +333,9 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
 
     let Lock {
         path,
-        kind,
         recipe,
         confidence,
+        usual_hold_ms,
         holders,
         waiters,
         ..
@@ -315,10 +346,14 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         rows,
     );
 
+    let usual = usual_hold_ms.map_or_else(String::new, |ms| {
+        format!(", usually held for {}", format_duration(ms.into()))
+    });
+
     format!(
-        "{}: {}, {recipe} ({})\n{members}",
+        "{}: {}, {recipe} ({}){usual}\n{members}",
         cell(path),
-        cell(kind),
+        kind(lock),
         cell(confidence)
     )
 }
