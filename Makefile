@@ -8,7 +8,7 @@ PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
-.PHONY: test test-browser test-ecosystem test-servers test-programs test-campaigns test-packages test-dist test-all
+.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-programs test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -26,7 +26,7 @@ THREADS := $(shell expr $(CORES) \* 3 / 2)
 TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast
 
 # Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root. These wait for half of their time.
-test: THREADS := $(shell expr $(CORES) \* 2)
+test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
 test:
 	.ci/install test
 	cargo build --locked --bin zooscope
@@ -41,12 +41,12 @@ test-browser test-ecosystem: test-%:
 # All programs run at once, because they mostly wait for thresholds to pass.
 test-programs: THREADS := 4
 
-test-servers test-programs test-campaigns test-packages: test-%:
+test-actions test-problems test-servers test-programs test-campaigns test-packages: test-%:
 	.ci/install $*
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
-test-all: test test-servers test-ecosystem test-programs test-campaigns test-browser test-packages
+test-all: test test-actions test-problems test-servers test-ecosystem test-programs test-campaigns test-browser test-packages
 
 # Formatting and lints, for the site also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
 check:

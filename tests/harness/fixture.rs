@@ -56,6 +56,11 @@ impl Fixture {
         Self { console, zookeeper }
     }
 
+    /// With the [`USERS`], and tables such as `[[policy]]` and `[[mask]]`.
+    pub async fn start_with_rules(rules: &str) -> Self {
+        Self::start_with_users("", rules, "").await
+    }
+
     /// A client that does not use the console.
     pub async fn client(&self) -> Client {
         zookeeper::client(&self.zookeeper.connect()).await

@@ -1,4 +1,4 @@
-//! The measurements of `make bench`. `integration::scale` runs them with small numbers. Each is compared with
+//! The measurements of `make bench`. `campaigns::scale` runs them with small numbers. Each is compared with
 //! a reference without the console from the same run.
 
 pub mod browser_speed;

@@ -2,17 +2,13 @@
 
 use std::time::Duration;
 
+use harness::Console;
 use harness::console::NO_ZOOKEEPER;
 use harness::user::{PASSWORD, USERS, session_cookie, token_config, users_config};
-use harness::{Console, Fixture};
 use serde_json::json;
 use zooscope_protocol::api::{LoginMethod, SignInSession, UserBody};
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
-
-pub(crate) async fn start_with_users(config: &str) -> Fixture {
-    Fixture::start_with_users("", config, "").await
-}
 
 pub(crate) async fn start_without_zookeeper(config: &str) -> Console {
     Console::start_with_config(NO_ZOOKEEPER, &(users_config(&USERS) + config)).await

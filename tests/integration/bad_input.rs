@@ -586,7 +586,7 @@ const PATH_SPELLINGS: [&str; 40] = [
 async fn no_other_spelling_reveals_hidden_path() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
 
-    let fixture = crate::auth::start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     for path in ["/hidden/lock", "/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
         zookeeper::put(&client, path, b"canary").await;

@@ -8,8 +8,6 @@ use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use crate::auth::start_with_users;
-
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
@@ -173,7 +171,7 @@ async fn wrong_source_is_an_error() {
 async fn actions_obey_roles_confirmations_and_approvals() {
     let tokens =
         token_config("viewer") + &token_config("operator").replace("'viewer'", "'operator'");
-    let fixture = start_with_users(&format!(
+    let fixture = Fixture::start_with_rules(&format!(
         "{tokens}[[policy]]\npath = '/locks/**'\nrequire = {{ approvals = 1 }}\n"
     ))
     .await;

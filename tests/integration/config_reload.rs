@@ -7,14 +7,12 @@ use harness::console::CLUSTER;
 use harness::queue_fixture::create_items;
 use harness::stream::StreamClient;
 use harness::user::hex_sha256;
-use harness::{ApiClient, TIMEOUT, confirmation, eventually, zookeeper};
+use harness::{ApiClient, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::UserBody;
 use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
-
-use crate::auth::start_with_users;
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
     stream
@@ -25,7 +23,7 @@ fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
 
 #[tokio::test]
 async fn role_change_ends_session() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let mut stream = ann.stream(Codec::Json).await;
@@ -108,7 +106,7 @@ fn config_with_ann_as_viewer(before: &str) -> String {
 
 #[tokio::test]
 async fn demotion_ends_bulk_and_sign_out_does_not() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let bob = console.sign_in("bob").await;
@@ -158,7 +156,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
 
 #[tokio::test]
 async fn new_deny_rule_applies_to_open_streams() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let connect = fixture.zookeeper.connect();
     let client = fixture.client().await;

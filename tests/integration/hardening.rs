@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use harness::console::{NO_ZOOKEEPER, run_command, run_with_config, serve_arguments};
 use harness::tls_server::CertificateAuthority;
 use harness::user::{PASSWORD, users_config};
-use harness::{Console, HTTP, Reply, TIMEOUT, eventually, write_private_file};
+use harness::{Console, Fixture, HTTP, Reply, TIMEOUT, eventually, write_private_file};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{RefusalCode, Role, View};
 
-use crate::auth::{start_with_users, start_without_zookeeper};
+use crate::auth::start_without_zookeeper;
 use crate::connection_limits::read_until_closed;
 
 fn tls_config(authority: &CertificateAuthority) -> String {
@@ -184,7 +184,7 @@ async fn console_with_certificate_speaks_only_tls() {
 
 #[tokio::test]
 async fn every_response_has_security_headers() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
     let client = reqwest::Client::new();
@@ -368,7 +368,7 @@ async fn slow_or_long_headers_do_not_block_others() {
 
 #[tokio::test]
 async fn sign_in_flood_uses_bounded_memory() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let bob = console.sign_in("bob").await;
     let before = console.resident_kib();

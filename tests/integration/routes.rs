@@ -9,8 +9,6 @@ use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use zooscope_protocol::{RefusalCode, Role, Target};
 
-use crate::auth::start_with_users;
-
 /// The routes of the server. GET requests come first, and the freeze last.
 pub(crate) fn routes() -> Vec<(String, String)> {
     let mut routes: Vec<_> = zooscope::http::routes()
@@ -219,7 +217,7 @@ async fn request(
 
 #[tokio::test]
 async fn routes_enforce_roles() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let table = access_table();
     let routes = routes();
@@ -277,7 +275,7 @@ async fn routes_enforce_roles() {
 
 #[tokio::test]
 async fn get_requests_change_nothing() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let bob = console.sign_in("bob").await;

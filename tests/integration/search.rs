@@ -6,8 +6,6 @@ use harness::{ApiClient, Fixture, Reply, encode_query, zookeeper};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::search::SearchPage;
 
-use crate::auth::start_with_users;
-
 /// Viewers don't see `/hidden`, nor the data in `/masked`.
 const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
                      [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
@@ -79,7 +77,7 @@ async fn znodes_are_found_by_name_and_data() {
 
 #[tokio::test]
 async fn search_reveals_no_hidden_or_masked_znode() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
         zookeeper::put(&client, path, b"canary").await;
@@ -139,7 +137,7 @@ async fn search_all_data(user: &ApiClient) -> SearchPage {
 
 #[tokio::test]
 async fn large_data_is_searched_on_request() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     let filler = [b'x'; 100_000];
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
@@ -165,7 +163,7 @@ async fn large_data_is_searched_on_request() {
 
 #[tokio::test]
 async fn search_is_limited() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let vic = fixture.console.sign_in("vic").await;
     for (query, reason) in [
         ("a size:many", "character 3"),

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::user::{PASSWORD, hex_sha256, session_cookie, token_config};
-use harness::{ApiClient, Console, TIMEOUT, eventually};
+use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use crate::auth::{start_with_users, start_without_zookeeper};
+use crate::auth::start_without_zookeeper;
 
 #[tokio::test]
 async fn secrets_never_leak_even_after_panic() {
     let token = "zst-canary-token-0123456789abcdef012345";
-    let mut fixture = start_with_users(&token_config(token)).await;
+    let mut fixture = Fixture::start_with_rules(&token_config(token)).await;
     let client = fixture.client().await;
     create_items(&client, "/canaries/queue", "item", 4).await;
 

@@ -7,11 +7,9 @@ use harness::service::unused_port;
 use harness::zookeeper::{self, Options, options};
 use harness::{Console, HTTP, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_protocol::ClusterStatus;
-use zooscope_protocol::action::CreateMode;
+use zooscope_protocol::action::{Create, CreateMode};
 use zooscope_protocol::api::{ClusterBody, UserBody};
-
-use crate::znode_actions::create;
+use zooscope_protocol::{Action, Bytes, ClusterStatus, ZnodePath};
 
 #[tokio::test]
 async fn invalid_config_exits_with_code_2() {
@@ -169,7 +167,11 @@ async fn console_acts_while_first_server_is_down() {
     let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_live(&format!("127.0.0.1:1,{}", zookeeper.connect())).await;
     console
-        .execute_action(&create("/created", CreateMode::Persistent))
+        .execute_action(&Action::Create(Create {
+            path: ZnodePath::parse("/created").unwrap(),
+            data: Bytes(b"new".to_vec()),
+            mode: CreateMode::Persistent,
+        }))
         .await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     assert_eq!(client.get_data("/created").await.unwrap().0, b"new");

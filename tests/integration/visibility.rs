@@ -5,7 +5,7 @@ use harness::lock_fixture::release_action;
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::stream::StreamClient;
 use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential};
-use harness::{ApiClient, Peer, TIMEOUT, eventually, zookeeper};
+use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
@@ -17,8 +17,6 @@ use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
-
-use crate::auth::start_with_users;
 
 /// The low threshold creates findings at all locks.
 const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
@@ -36,7 +34,7 @@ fn find_leak(text: &str) -> Option<&'static str> {
 
 #[tokio::test]
 async fn hidden_and_masked_znodes_are_never_revealed() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let client = fixture.client().await;
@@ -427,7 +425,7 @@ async fn assert_later_znodes_are_filtered(
 #[tokio::test]
 async fn plan_hides_masked_data() {
     let rules = "[[mask]]\npath = '/masked/**'\nunless = 'admin'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let kazoo = fixture.kazoo().await;
     for name in ["canary-1", "canary-2"] {
         kazoo
@@ -478,7 +476,7 @@ async fn plan_hides_masked_data() {
 async fn refusals_do_not_name_hidden_znodes() {
     let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
                  [[policy]]\npath = '/open/lock/*canary*'\ndeny = { operator = ['view'] }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let client = fixture.client().await;
 
     // Two locks of Curator, held by the same session.
@@ -539,7 +537,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
                  [[policy]]\npath = '/open/queue/*1'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/masked/**'\nunless = 'admin'\n\
                  [[recipe]]\nname = 'teams'\npath = '/hidden/*'\nkind = 'group'\nmembers = '.*'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let client = fixture.client().await;
 
     for (path, data) in [
@@ -618,7 +616,7 @@ async fn dead_letters_are_protected_like_their_queue() {
                  [[mask]]\npath = '/jobs/masked/**'\nunless = 'operator'\n\
                  [[mask]]\npath = '/jobs/elsewhere/**'\nunless = 'operator'\n\
                  [[dead_letter]]\nqueue = '/jobs/elsewhere'\nto = '/letters'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let client = fixture.client().await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     let mut letters = Vec::new();
@@ -688,7 +686,7 @@ async fn requeue_all(user: &ApiClient, queue: &str) -> String {
 
 #[tokio::test]
 async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
-    let fixture = start_with_users(ACTION_RULES).await;
+    let fixture = Fixture::start_with_rules(ACTION_RULES).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in [
@@ -787,7 +785,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
 
 #[tokio::test]
 async fn own_actions_are_redacted_by_later_rules() {
-    let fixture = start_with_users(ACTION_RULES).await;
+    let fixture = Fixture::start_with_rules(ACTION_RULES).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in ["/open/queue", "/open/masked"] {
@@ -844,7 +842,7 @@ async fn own_actions_are_redacted_by_later_rules() {
 
 #[tokio::test]
 async fn only_admins_see_password_hashes_in_acls() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let client = fixture.client().await;
 
     // The hash allows an offline search for the password.

@@ -16,8 +16,6 @@ use zooscope_protocol::problem::{
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
 
-use crate::auth::start_with_users;
-
 /// A hold is a warning after two seconds, and so is a wait.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 2, 3600]\nwaiting_s = [1, 2, 3600]\n";
 
@@ -133,7 +131,7 @@ async fn cured_problem_keeps_its_culprit() {
     // The victims of the hold have waited too long, but their own holds are short.
     let thresholds = "[thresholds]\nheld_s = [4, 4, 3600]\nwaiting_s = [1, 4, 3600]\n";
     let mask = "[[mask]]\npath = '/locks/**'\nunless = 'operator'\n";
-    let fixture = start_with_users(&format!("{thresholds}{mask}")).await;
+    let fixture = Fixture::start_with_rules(&format!("{thresholds}{mask}")).await;
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
     let kazoo = fixture.kazoo().await;
     let names = [["hung"].as_slice(), &VICTIMS].concat();
@@ -253,7 +251,7 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     const DATA: &str = r#"{"to": "no_such@example.com"}"#;
 
     let config = "[thresholds]\nreturns = 3\n[[mask]]\npath = '/jobs/**'\nunless = 'operator'\n";
-    let fixture = start_with_users(config).await;
+    let fixture = Fixture::start_with_rules(config).await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     let kazoo = fixture.kazoo().await;
     kazoo

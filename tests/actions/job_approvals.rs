@@ -3,15 +3,13 @@
 use harness::bulk::{bulk_deletion, bulk_request};
 use harness::queue_fixture::{count_items, create_items};
 use harness::stream::StreamClient;
-use harness::{ApiClient, TIMEOUT, confirmation, zookeeper};
+use harness::{ApiClient, Fixture, TIMEOUT, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::{BulkAction, BulkPlan, BulkProgress, BulkState};
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::operation::{Operation, OperationPlan, OperationState};
 use zooscope_protocol::{Content, RefusalCode, SubscriptionId, View};
-
-use crate::auth::start_with_users;
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
 
@@ -52,7 +50,7 @@ async fn wait_for_operations(
 
 #[tokio::test]
 async fn approved_job_runs_once_with_its_reason_and_ticket() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 60).await;
 
@@ -126,7 +124,7 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
 
 #[tokio::test]
 async fn rejected_or_invalidated_job_changes_nothing() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 3).await;
 
@@ -159,7 +157,7 @@ async fn rejected_or_invalidated_job_changes_nothing() {
 #[tokio::test]
 async fn subtree_jobs_and_their_undo_can_be_approved() {
     // Only a part of the subtree needs approval.
-    let fixture = start_with_users(&RULES.replace("/two/**", "/two/tree/b/**")).await;
+    let fixture = Fixture::start_with_rules(&RULES.replace("/two/**", "/two/tree/b/**")).await;
     let client = fixture.client().await;
     let [bob, eve] = fixture.console.sign_in_each(["bob", "eve"]).await;
 
@@ -188,7 +186,7 @@ async fn subtree_jobs_and_their_undo_can_be_approved() {
 
 #[tokio::test]
 async fn stream_shows_a_job_to_each_reader_as_allowed() {
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let console = &fixture.console;
     create_items(&fixture.client().await, "/two/queue", "item", 60).await;
 

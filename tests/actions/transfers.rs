@@ -12,8 +12,6 @@ use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::compare::ComparisonCounts;
 use zooscope_protocol::{Bytes, RefusalCode};
 
-use crate::auth::start_with_users;
-
 const SECRET: &str = "canary";
 
 fn secured(znode: ExactZnode, permissions: u32) -> ExactZnode {
@@ -203,7 +201,7 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
                  [[policy]]\npath = '/vault/*/unseen/**'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/app/masked/**'\nunless = 'admin'\n\
                  [[mask]]\npath = '/vault/**'\nunless = 'admin'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
     let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
     let tree = exact_tree([
@@ -283,7 +281,7 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
 async fn rules_of_source_and_target_apply_to_move_and_undo() {
     let rules = "[[policy]]\npath = '/from/new/**'\nrequire = { ticket = 'INC-*' }\n\
                  [[policy]]\npath = '/to/data'\nrequire = { approvals = 1 }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let [ann, bob, eve] = fixture.console.sign_in_each(["ann", "bob", "eve"]).await;
     let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
     let before = trees.write("/from", &source_tree()).await;

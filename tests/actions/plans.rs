@@ -10,11 +10,9 @@ use zookeeper_client::Client;
 use zooscope_protocol::action::{ExecutionResult, SessionTarget};
 use zooscope_protocol::{Action, Outcome, RefusalCode};
 
-use crate::auth::start_with_users;
-
 #[tokio::test]
 async fn plan_is_bound_to_user_and_executed_once() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
 
@@ -139,7 +137,7 @@ async fn assert_reload_invalidates_plans(console: &Console, ann: &ApiClient, eve
 
 #[tokio::test]
 async fn concurrent_executions_run_plan_once() {
-    let fixture = start_with_users("").await;
+    let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/once/queue", "item", 1).await;
@@ -174,7 +172,7 @@ async fn concurrent_executions_run_plan_once() {
 
 #[tokio::test]
 async fn action_limit_covers_all_sessions_of_user() {
-    let fixture = start_with_users("[limits]\nactions_per_minute = 3\n").await;
+    let fixture = Fixture::start_with_rules("[limits]\nactions_per_minute = 3\n").await;
     let console = &fixture.console;
     create_items(&fixture.client().await, "/pace/queue", "item", 6).await;
 

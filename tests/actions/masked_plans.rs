@@ -1,14 +1,12 @@
 //! Plans for users who may act on znodes, but may not see their data.
 
 use harness::lock_fixture::release_action;
-use harness::{ApiClient, TIMEOUT, zookeeper};
+use harness::{ApiClient, Fixture, TIMEOUT, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::{Create, CreateMode, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::compare::ShownData;
 use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::{AclEntry, Action, Bytes, RefusalCode, Target, ZnodePath};
-
-use crate::auth::start_with_users;
 
 const MASK: &str = "[[mask]]\npath = '/app/secret/**'\nunless = 'admin'\n";
 
@@ -30,7 +28,7 @@ async fn plan_text(user: &ApiClient, action: &Action) -> String {
 
 #[tokio::test]
 async fn masked_identifier_keeps_the_sentences() {
-    let fixture = start_with_users(MASK).await;
+    let fixture = Fixture::start_with_rules(MASK).await;
     let kazoo = fixture.kazoo().await;
     let lock = "/app/secret/lock";
     for name in ["holder", "waiter"] {
@@ -61,7 +59,7 @@ async fn masked_identifier_keeps_the_sentences() {
 #[tokio::test]
 async fn approver_does_not_get_masked_data() {
     let approval = "[[policy]]\npath = '/app/**'\nrequire = { approvals = 1 }\n";
-    let fixture = start_with_users(&format!("{MASK}{approval}")).await;
+    let fixture = Fixture::start_with_rules(&format!("{MASK}{approval}")).await;
     zookeeper::put(&fixture.client().await, "/app/secret/pin", b"old").await;
     let [bob, eve] = fixture.console.sign_in_each(["bob", "eve"]).await;
 
@@ -92,7 +90,7 @@ async fn approver_does_not_get_masked_data() {
 
 #[tokio::test]
 async fn preview_is_whole_masked_and_not_logged() {
-    let fixture = start_with_users(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
+    let fixture = Fixture::start_with_rules(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
     let client = fixture.client().await;
     let large = vec![b'x'; 10_000];
     zookeeper::put(&client, "/app/secret/pin", PIN).await;
@@ -120,7 +118,7 @@ async fn preview_is_whole_masked_and_not_logged() {
 
 #[tokio::test]
 async fn restore_plan_has_no_hash_of_masked_data() {
-    let fixture = start_with_users(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
+    let fixture = Fixture::start_with_rules(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
     zookeeper::put(&fixture.client().await, "/app/secret/pin", PIN).await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
 
@@ -150,8 +148,8 @@ async fn restore_plan_has_no_hash_of_masked_data() {
 
 #[tokio::test]
 async fn digest_cannot_be_computed_from_a_guess() {
-    let fixture = start_with_users(MASK).await;
-    let other = start_with_users(MASK).await;
+    let fixture = Fixture::start_with_rules(MASK).await;
+    let other = Fixture::start_with_rules(MASK).await;
     let create = Action::Create(Create {
         path: ZnodePath::parse("/app/secret/pin").unwrap(),
         data: Bytes(PIN.to_vec()),
@@ -169,7 +167,7 @@ async fn digest_cannot_be_computed_from_a_guess() {
 
 #[tokio::test]
 async fn acl_of_masked_znode_cannot_be_changed() {
-    let fixture = start_with_users(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
+    let fixture = Fixture::start_with_rules(&format!("{MASK}{OPERATOR_RIGHTS}")).await;
     let client = fixture.client().await;
     for path in ["/app/open", "/app/secret/pin"] {
         zookeeper::put(&client, path, PIN).await;
@@ -218,7 +216,7 @@ async fn acl_of_masked_znode_cannot_be_changed() {
 #[tokio::test]
 async fn masked_item_cannot_be_moved_out_of_its_mask() {
     let mask = "[[mask]]\npath = '/app/jobs/entry-100-*'\nunless = 'admin'\n";
-    let fixture = start_with_users(mask).await;
+    let fixture = Fixture::start_with_rules(mask).await;
     let item = "/app/jobs/entry-100-0000000000";
     zookeeper::put(&fixture.client().await, item, PIN).await;
 

@@ -12,8 +12,6 @@ use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::api::AuditKind;
 use zooscope_protocol::{Bytes, Node, RefusalCode};
 
-use crate::auth::start_with_users;
-
 async fn wait_for_children(user: &ApiClient, path: &str, count: u64) {
     let url = format!("/clusters/test/children?path={path}");
     user.wait_for_json(&url, |page: &Value| page["total"] == count)
@@ -234,7 +232,7 @@ async fn change_during_export_is_marked() {
 async fn export_has_no_hidden_or_masked_data() {
     let rules = "[[policy]]\npath = '/app/hidden/**'\ndeny = { viewer = ['view'] }\n\
                  [[mask]]\npath = '/app/masked/**'\nunless = 'operator'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let client = fixture.client().await;
     let long = "canary".repeat(10_000);
     for (path, data) in [

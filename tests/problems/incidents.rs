@@ -17,8 +17,6 @@ use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
 use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::{Action, Event, EventKind, FindingCode, RefusalCode, Severity};
 
-use crate::auth::start_with_users;
-
 /// A wait is a warning after a second.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
 /// An incident opens and closes ten seconds after its finding.
@@ -197,7 +195,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         "{THRESHOLDS}[[policy]]\npath = '/hidden/**'\ndeny = {{ viewer = ['view'] }}\n[[metric]]\npath = '/**'\n\
          [[alert]]\nurl = 'http://127.0.0.1:{port}'\n"
     );
-    let fixture = start_with_users(&config).await;
+    let fixture = Fixture::start_with_rules(&config).await;
     let kazoo = fixture.kazoo().await;
     let locks = ["/hidden/lock", "/open/lock"];
     for lock in locks {
@@ -408,7 +406,7 @@ async fn waiting_alerts_follow_new_rules() {
 
 #[tokio::test]
 async fn eviction_is_shown_only_at_its_locks() {
-    let fixture = start_with_users(&format!("{THRESHOLDS}{}", hide_rule("/hidden"))).await;
+    let fixture = Fixture::start_with_rules(&format!("{THRESHOLDS}{}", hide_rule("/hidden"))).await;
     let kazoo = fixture.kazoo().await;
     for lock in ["/hidden/lock", "/open/lock"] {
         block_lock(&kazoo, lock).await;

@@ -23,7 +23,7 @@ fn set_data(target: &Target, data: &[u8]) -> Action {
     })
 }
 
-pub(crate) fn create(path: &str, mode: CreateMode) -> Action {
+fn create(path: &str, mode: CreateMode) -> Action {
     Action::Create(Create {
         path: ZnodePath::parse(path).unwrap(),
         data: Bytes(b"new".to_vec()),

@@ -18,8 +18,6 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::{Content, RefusalCode, Timestamp, View, ZnodePath};
 
-use crate::auth::start_with_users;
-
 /// The sessions of the clients in the order in which they hold and wait.
 #[derive(Debug)]
 struct Moment {
@@ -188,7 +186,7 @@ async fn assert_stream_shows_past(console: &Console, moment: &Moment) {
 async fn hidden_lock_has_no_past() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
 
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let kazoo = fixture.kazoo().await;
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::{child_names, create_items, dead_letter_action};
-use harness::{ApiClient, Console, ObjectState, Peer, confirmation, zookeeper};
+use harness::{ApiClient, Console, Fixture, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
@@ -13,8 +13,6 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::operation::{Operation, OperationBody, OperationState};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
-
-use crate::auth::start_with_users;
 
 /// Acquires a lock, and returns the action that releases it by force.
 async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
@@ -39,7 +37,7 @@ async fn created_parent_directories_need_permission() {
     let rules = "[[policy]]\npath = '/closed'\ndeny = { operator = ['dead_letter'] }\n\
                  [[dead_letter]]\nqueue = '/made/shut'\nto = '/closed/in/letters'\n\
                  [[dead_letter]]\nqueue = '/made/free'\nto = '/open/in/letters'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let client = fixture.client().await;
     let ann = fixture.console.sign_in("ann").await;
 
@@ -69,7 +67,7 @@ async fn policy_rules_restrict_actions_by_path() {
     let rules = "[[policy]]\npath = '/pay/**'\nallow = { admin = ['release'] }\nrequire = { ticket = 'INC-*' }\n\
                  [[policy]]\npath = '/fixed/**'\ndeny = { admin = ['release'] }\n\
                  [[policy]]\npath = '/slow/**'\nrate = '1/1h/user'\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
@@ -236,7 +234,7 @@ async fn assert_rate_limit_is_per_user(
 async fn approved_action_is_executed_once() {
     let rules =
         "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let [vic, ann, bob, eve] = console.sign_in_each(["vic", "ann", "bob", "eve"]).await;
@@ -371,7 +369,7 @@ async fn assert_approval_is_logged(bob: &ApiClient) {
 async fn changed_action_is_not_approved_or_executed() {
     let rules =
         "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let kazoo = fixture.kazoo().await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
 
@@ -417,7 +415,7 @@ async fn wait_until_changed(user: &ApiClient, request: &Operation) {
 
 #[tokio::test]
 async fn freeze_survives_restart() {
-    let mut fixture = start_with_users("").await;
+    let mut fixture = Fixture::start_with_rules("").await;
     let kazoo = fixture.kazoo().await;
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/cold/lock").await;
@@ -471,7 +469,7 @@ async fn freeze_survives_restart() {
 #[tokio::test]
 async fn old_sign_in_requires_step_up() {
     let rules = "[[policy]]\npath = '/up/**'\nrequire = { step_up = '3s' }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let kazoo = fixture.kazoo().await;
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/up/lock").await;
@@ -501,7 +499,7 @@ async fn old_sign_in_requires_step_up() {
 async fn restore_can_require_approval() {
     let rules = "[[policy]]\npath = '/two/**'\nactions = ['restore']\nrequire = { approvals = 1 }\n\
                  [[policy]]\npath = '/two/**'\nallow = { operator = ['delete', 'restore'] }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 2).await;
@@ -538,7 +536,7 @@ async fn restore_can_require_approval() {
 #[tokio::test]
 async fn denial_applies_to_actions_without_path() {
     let rules = "[[policy]]\npath = '/**'\ndeny = { operator = ['freeze', 'approve'], admin = ['read_audit'] }\n";
-    let fixture = start_with_users(rules).await;
+    let fixture = Fixture::start_with_rules(rules).await;
     let console = &fixture.console;
     let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});

@@ -12,8 +12,6 @@ use zookeeper_client::{Acl, Acls, AuthId, Client, Permission};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, DifferenceKind, ShownData, Upload};
 use zooscope_protocol::{Action, RefusalCode};
 
-use crate::auth::start_with_users;
-
 const RULES: &str = "[[mask]]\npath = '/*/secret-*'\nunless = 'admin'\n\
                      [[policy]]\npath = '/*/hidden'\ndeny = { operator = ['view'] }\n";
 
@@ -87,7 +85,7 @@ async fn create_sides(client: &Client) {
 async fn subtrees_and_files_are_compared_within_rules() {
     use DifferenceKind::{Acl, Data, OnlyInSource, OnlyInTarget, Unknown};
 
-    let fixture = start_with_users(RULES).await;
+    let fixture = Fixture::start_with_rules(RULES).await;
     let client = fixture.client().await;
     create_sides(&client).await;
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;

@@ -1,0 +1,17 @@
+//! `make test-actions`: plans, approvals, jobs, undo and the audit log, with one ZooKeeper server and kazoo.
+
+mod acls;
+mod actions;
+mod audit;
+mod bulk;
+mod compare;
+mod export;
+mod item_actions;
+mod job_approvals;
+mod masked_plans;
+mod old_audit;
+mod plans;
+mod policy;
+mod transfers;
+mod undo;
+mod znode_actions;

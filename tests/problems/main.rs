@@ -1,0 +1,9 @@
+//! `make test-problems`: findings, incidents, alerts and the recording, with one ZooKeeper server and kazoo. These tests wait for thresholds.
+
+mod damaged_files;
+mod findings;
+mod history;
+mod incidents;
+mod old_recording;
+mod problems;
+mod verdicts;
