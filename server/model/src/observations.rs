@@ -145,6 +145,7 @@ impl Observations {
             }
         }
 
+        self.observe_missed_holds(change);
         self.observe_items(change);
     }
 

@@ -4,6 +4,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
+use crate::tree::{Difference, DifferenceKind, Znode};
 
 /// The tenure of the first holder of a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,9 +71,7 @@ impl Observations {
         };
 
         let Some(holder) = holder else {
-            if self.tenures.remove(path).is_none() && has_missed_hold(path, change) {
-                self.usual_holds.add(path, 0, change.at);
-            }
+            self.tenures.remove(path);
             return;
         };
 
@@ -86,6 +85,15 @@ impl Observations {
             standbys_until,
         };
         self.tenures.insert(path.clone(), tenure);
+    }
+
+    /// Learns from the holds that were too short for the mirror.
+    pub(super) fn observe_missed_holds(&mut self, change: &Change<'_>) {
+        for Difference { path, kind } in change.differences {
+            if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
+                self.usual_holds.add(path, 0, change.at);
+            }
+        }
     }
 
     /// Returns `standbys_until` for the next tenure.
@@ -139,17 +147,16 @@ impl Observations {
 
 /// Whether a child has come and gone in an empty directory before the mirror could read it. In a lock that is a very short hold.
 fn has_missed_hold(path: &ZnodePath, change: &Change<'_>) -> bool {
-    let Some(after) = change.tree.get(path).filter(|_| change.is_complete) else {
+    let is_empty = |znode: &&Znode| change.is_complete && znode.child_count() == 0;
+    let Some(after) = change.tree.get(path).filter(is_empty) else {
         return false;
     };
-    let Some(before) = change.old_tree.get(path) else {
+    let Some(before) = change.old_tree.get(path).filter(is_empty) else {
         return false;
     };
 
     let (old, new) = (before.stat(), after.stat());
-    before.child_count() == 0
-        && after.child_count() == 0
-        && old.czxid == new.czxid
+    old.czxid == new.czxid
         && new.children_created() > old.children_created()
         && new.children_deleted() > old.children_deleted()
 }
