@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::{Evidence, FindingRole};
 use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
-use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 use zooscope_system::clock::ClockReading;
 
 use super::incident_record::{IncidentRecord, is_same_kind};
@@ -35,8 +35,8 @@ pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
     /// The open incidents, each with the time since which its cause is gone.
     open: BTreeMap<u64, Option<ClockReading>>,
-    /// How long the incidents from before a restart may need to appear again. It counts from the first live data.
-    restart_delays: HashMap<u64, Duration>,
+    /// The open incidents from before a restart, until the console has seen their fault again.
+    restored: HashMap<u64, RestoredIncident>,
     /// When the causes that may become incidents were first seen.
     candidates: HashMap<ProblemKey, ClockReading>,
     /// The candidates with a culprit. They stay a little longer, because the mirror shows a release before its outcome is known.
@@ -49,6 +49,29 @@ pub(super) struct Incidents {
     unsaved: BTreeSet<u64>,
     /// Grows whenever an incident may have changed.
     version: u64,
+}
+
+/// An incident that rests on changes which a restarted console must see again.
+#[derive(Debug)]
+struct RestoredIncident {
+    restarted: Timestamp,
+    time_to_detect: Duration,
+    /// Set with the first live data.
+    deadline: Option<Instant>,
+}
+
+impl RestoredIncident {
+    /// Whether the fault may go on, although the console has not found it yet.
+    fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
+        let mut culprits = record.culprits.iter();
+        let is_cured = if record.culprits.is_empty() {
+            record.acted_at > Some(self.restarted)
+        } else {
+            culprits.all(|culprit| culprit.end.is_some())
+        };
+
+        !is_cured && self.deadline.is_none_or(|deadline| now < deadline)
+    }
 }
 
 #[derive(Debug)]
@@ -91,10 +114,14 @@ impl Incidents {
                     is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION));
                 incidents.open.insert(record.id, gone_since);
 
-                let delay = time_to_detect(&record, thresholds);
-                incidents
-                    .restart_delays
-                    .extend(delay.map(|delay| (record.id, delay)));
+                if let Some(time_to_detect) = time_to_detect(&record, thresholds) {
+                    let restored = RestoredIncident {
+                        restarted: now.time,
+                        time_to_detect,
+                        deadline: None,
+                    };
+                    incidents.restored.insert(record.id, restored);
+                }
             }
             if record.is_resolution_withheld {
                 incidents.withheld.insert(record.id);
@@ -109,6 +136,12 @@ impl Incidents {
     /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it.
     pub(super) fn resume(&mut self, now: ClockReading) {
         self.candidates.clear();
+        for restored in self.restored.values_mut() {
+            restored
+                .deadline
+                .get_or_insert(now.instant + restored.time_to_detect);
+        }
+
         for (id, gone_since) in &mut self.open {
             let finding = self.records.get(id).map(|record| &record.finding);
             let Some(finding) = finding.filter(|finding| !finding.is_about_ensemble()) else {
@@ -116,13 +149,7 @@ impl Incidents {
             };
 
             let needs_reports = finding.profile().evidence == Evidence::Reports;
-            let delays = [
-                needs_reports.then_some(WATCH_REPORTS_DURATION),
-                self.restart_delays.remove(id),
-                gone_since.and_then(|since| since.instant.checked_duration_since(now.instant)),
-            ];
-            let longest = delays.into_iter().flatten().max();
-            *gone_since = longest.map(|delay| not_before(now, delay));
+            *gone_since = needs_reports.then(|| not_before(now, WATCH_REPORTS_DURATION));
         }
     }
 
@@ -217,6 +244,15 @@ impl Incidents {
     }
 
     fn observe(&mut self, id: u64, cause: &Cause) {
+        // A brief wait has the same key as the failed attempts that it belongs to, but does not show them.
+        let is_seen_again = |finding: &Finding| {
+            matches!(finding.profile().evidence, Evidence::Changes(_))
+                && finding.severity >= Severity::Warn
+        };
+        if cause.findings().any(is_seen_again) {
+            self.restored.remove(&id);
+        }
+
         let record = self.records.get_mut(&id);
         if record.is_some_and(|record| Arc::make_mut(record).observe(cause)) {
             self.unsaved.insert(id);
@@ -283,16 +319,18 @@ impl Incidents {
                 return true;
             }
 
-            // A cure that the console has seen needs no time to confirm.
-            gone_since.take_if(|since| since.instant > now.instant && is_cured(record, since.time));
-
-            let since = *gone_since.get_or_insert(now);
+            let since = gone_since.get_or_insert(now);
+            let restored = self.restored.get(id);
+            if restored.is_some_and(|restored| restored.may_continue(record, now.instant)) {
+                since.instant = since.instant.max(now.instant);
+            }
             if now.instant.saturating_duration_since(since.instant) < min_duration(&record.finding)
             {
                 return true;
             }
 
             Arc::make_mut(record).close(since.time);
+            self.restored.remove(id);
             self.closed.push(*id);
             self.unsaved.insert(*id);
             false
@@ -569,20 +607,21 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
 
 /// `None` if none of its findings rests on changes that a restarted console must see again.
 fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
-    let times = record
-        .findings()
-        .map(|finding| match finding.profile().evidence {
-            Evidence::Changes(threshold) => Some(thresholds.time_to_detect(threshold)),
-            Evidence::Tree | Evidence::Reports | Evidence::Ensemble => None,
-        });
-    times.flatten().max()
-}
+    let time = |finding: &Finding| {
+        let Evidence::Changes(threshold) = finding.profile().evidence else {
+            return None;
+        };
 
-/// Whether its culprits are gone, or a user has acted on it after a time.
-fn is_cured(record: &IncidentRecord, after: Timestamp) -> bool {
-    let mut culprits = record.culprits.iter();
-    let have_left = !record.culprits.is_empty() && culprits.all(|culprit| culprit.end.is_some());
-    have_left || record.acted_at > Some(after)
+        // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
+        let first_time_ms = match finding.statement.fact() {
+            Some(FindingFact::TurnedAway { since, .. }) => since.millis_until(record.since),
+            _ => 0,
+        };
+        let again = Duration::from_millis(first_time_ms).saturating_mul(2);
+        Some(thresholds.time_to_detect(threshold).max(again))
+    };
+
+    record.findings().filter_map(time).max()
 }
 
 /// Whether a problem that returns at this time flaps.
@@ -635,11 +674,9 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
-    use zooscope_protocol::fact::Statement;
+    use zooscope_protocol::fact::{Client, Statement};
     use zooscope_protocol::problem::{HoldStart, ProblemClient};
-    use zooscope_protocol::{FindingCode, FindingFact, SessionId};
+    use zooscope_protocol::{FindingCode, SessionId};
 
     use super::*;
     use crate::recorder::summary::SummaryDatabase;
@@ -1107,6 +1144,55 @@ mod tests {
             run.incidents.record_action(&path, run.now().time);
             assert_eq!(run.run(11, &[]).len(), 1, "{code:?} is cured");
         }
+    }
+
+    #[test]
+    fn restart_keeps_rare_attempts_while_their_holder_stays() {
+        let path = ZnodePath::parse("/l").unwrap();
+        let znode = path.child("holder").unwrap();
+        let fact = FindingFact::TurnedAway {
+            holder: Client::new(&znode, None, None),
+            since: Timestamp(0),
+        };
+        let mut cause = Cause::alone(Finding::new(
+            fact,
+            Severity::Warn,
+            FindingScope::Lock(path.clone()),
+            Vec::new(),
+        ));
+        cause.culprits.push(Culprit {
+            client: ProblemClient {
+                znode,
+                session: None,
+                name: None,
+                address: None,
+                is_waiter: false,
+            },
+            czxid: Zxid(1),
+            lock: path.clone(),
+            since: Timestamp(0),
+            start: HoldStart::Acquired,
+            until: Timestamp(0),
+            end: None,
+            blocked: 0,
+        });
+
+        // A client tries every five minutes, so the third attempt is after ten.
+        let mut run = Simulation::new();
+        run.second = 600;
+        run.run_causes(12, vec![cause]);
+        run.restart(vec![run.newest()]);
+
+        run.run(3, &[lock(Severity::Warn)]);
+        run.incidents.record_action(&path, run.now().time);
+        assert_eq!(
+            run.run(900, &[]),
+            [""; 0],
+            "neither a brief wait nor another action ends it"
+        );
+
+        run.incidents.follow_holds(|_| false, run.now().time);
+        assert_eq!(run.run(11, &[]).len(), 1);
     }
 
     #[test]
