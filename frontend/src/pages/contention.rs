@@ -13,7 +13,7 @@ use crate::components::{
     selection_note, time_axis, time_chart, when,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
-use crate::pages::locks::holder_names;
+use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
 use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, Stream, Toasts, utc_offset_minutes};
@@ -328,12 +328,12 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
     let is_idle = Memo::new(move |_| {
         lock.read()
             .as_ref()
-            .is_none_or(|lock| lock.waiter_count == 0)
+            .is_none_or(|lock| blocked_waiters(lock) == 0)
     });
 
     // A lock without contenders may not exist any more.
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
-    let waiter_count = |lock: &Lock| format_number(u64::from(lock.waiter_count));
+    let waiter_count = |lock: &Lock| format_number(blocked_waiters(lock));
 
     let cells = view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>

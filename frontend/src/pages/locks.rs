@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::LockList;
-use zooscope_protocol::{Lock, View};
+use zooscope_protocol::{Lock, LockKind, View};
 
 use crate::components::{
     Icon, RELEASE, dynamic, highlighted, level_mark, lock_level, nothing_detected, path_text,
@@ -54,7 +54,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     }),
     Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
     Column::new("c-waiters right num", "Waiting", |lock: Row<Lock>| {
-        highlighted(lock, |lock| format_number(u64::from(lock.waiter_count)))
+        highlighted(lock, |lock| format_number(blocked_waiters(lock)))
     })
     .narrow("", " waiting"),
     Column::new(
@@ -115,6 +115,14 @@ pub(crate) fn Locks() -> impl IntoView {
     };
 
     list_page(list, data, sort_options, ().into_any(), lock_page)
+}
+
+/// The standbys of an election don't wait.
+pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
+    match lock.kind {
+        LockKind::Election => 0,
+        _ => lock.waiter_count.into(),
+    }
 }
 
 pub(crate) fn holder_names(lock: &Lock) -> String {

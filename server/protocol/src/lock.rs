@@ -52,7 +52,7 @@ pub struct Lock {
     /// The median of its last holds, in milliseconds. Siblings whose names differ only in a number or id share it. `None` before
     /// five holds were recorded, and in an election.
     pub usual_hold_ms: Option<u32>,
-    /// When the first waiter queued.
+    /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
     /// Why actions on it are disabled, as a sentence. For example, it belongs to a system that a release would harm.
     pub protection: Option<String>,

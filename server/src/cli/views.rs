@@ -198,7 +198,6 @@ fn locks(mut page: Page<LockBody>) -> String {
             "≥ "
         };
         let is_election = lock.kind == LockKind::Election;
-        let longest_wait_ms = longest_wait_ms.filter(|_| !is_election);
         let longest_wait =
             cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
         let waiters = match lock.waiter_count {

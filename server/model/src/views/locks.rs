@@ -146,7 +146,10 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         harm_level: revision.causes().level(path),
         held_since: tenure.map(|tenure| tenure.since),
         held_seen: tenure.is_some_and(|tenure| tenure.seen),
-        waiting_since: lock.counts.waiting_since.filter(|_| waiter_count > 0),
+        waiting_since: lock
+            .counts
+            .waiting_since
+            .filter(|_| waiter_count > 0 && !revision.is_election(path, lock)),
         ..Lock::default()
     }
 }

@@ -409,6 +409,7 @@ fn standbys_are_not_blocked() {
 
     let election = lock_at(&run.now, "/reports");
     assert_eq!((election.waiter_count, election.blocked_total), (1, 0));
+    assert_eq!(election.waiting_since, None);
 }
 
 #[test]
