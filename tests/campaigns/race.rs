@@ -87,7 +87,7 @@ async fn release_repeatedly(
 }
 
 async fn start_lock_loops(peer: &Peer, kind: &str, path: &str) {
-    // The shortest hold ends before a forced release arrives. The longest outlasts it even on a slow machine.
+    // The shortest hold ends before a forced release arrives. The longest usually outlasts it.
     for (number, hold) in [20, 120, 600].into_iter().enumerate() {
         let name = format!("{path}#{number}");
         peer.create_client(&name, kind, path, json!({"leases": 1}))
@@ -129,6 +129,12 @@ async fn recreate_contender(
             path
         };
         random_pause(500).await;
+        // Every second holder waits for its forced release, so that releases succeed however slow the machine is.
+        if random_below(2) == 0 {
+            while !stop.load(Ordering::Relaxed) && exists(&client, &contender).await {
+                random_pause(20).await;
+            }
+        }
 
         // It may have been released by force.
         client.delete(&contender, None).await.ok();
@@ -137,6 +143,10 @@ async fn recreate_contender(
         }
         random_pause(4).await;
     }
+}
+
+async fn exists(client: &Client, path: &str) -> bool {
+    matches!(client.check_stat(path).await, Ok(Some(_)))
 }
 
 #[tokio::test]

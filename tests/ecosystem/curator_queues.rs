@@ -258,9 +258,10 @@ async fn item_with_lock_is_in_flight() {
         "it is taken again immediately"
     );
 
-    eventually("it is a new item", TIMEOUT, async || {
+    // An empty queue keeps the lock path only if the console saw the lock of its last item.
+    eventually("it is a new item, and taken", TIMEOUT, async || {
         let items = fixture.console().items(path).await;
-        if items.len() == 1 && items[0].sequence > before {
+        if items.len() == 1 && items[0].sequence > before && items[0].taken_by.is_some() {
             Ok(())
         } else {
             Err(items)
