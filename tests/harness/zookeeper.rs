@@ -160,6 +160,8 @@ pub async fn wait_for_children(client: &Client, directory: &str, count: usize) -
                 children.sort();
                 Ok(children)
             }
+            // The server deletes empty containers once a minute.
+            Err(zookeeper_client::Error::NoNode) if count == 0 => Ok(Vec::new()),
             other => Err(other),
         },
     )
