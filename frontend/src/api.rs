@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
-use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
     PermissionsBody, Problem, RecipesBody, Requirements, SignInSession, StepUpRequest, UserBody,
@@ -16,9 +16,7 @@ use zooscope_protocol::history::{
     ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest,
     NearbyChanges, QueueHistory, RecordedPeriod,
 };
-use zooscope_protocol::operation::{
-    ApprovalDecision, Operation, OperationPlan, OperationPlanBody, PlanRequest,
-};
+use zooscope_protocol::operation::{ApprovalDecision, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
@@ -406,14 +404,14 @@ pub(crate) async fn execute(
     plan: &OperationPlan,
     body: &ExecuteRequest,
 ) -> Result<Execution> {
-    let url = format!("{}/execute", plan_url(cluster, plan.digest()));
+    let url = format!("{}/execute", plan_url(cluster, &plan.digest));
 
     let (status, text) = send("POST", &url, Some(&to_json(body)?)).await?;
 
-    match plan {
+    match plan.work {
         _ if status == 202 => Ok(Execution::AwaitsApproval),
-        OperationPlan::Action(_) => from_json(&text).map(Execution::Finished),
-        OperationPlan::Job(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
+        Work::Transaction(_) => from_json(&text).map(Execution::Finished),
+        Work::Batches(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
     }
 }
 

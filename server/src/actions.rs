@@ -35,9 +35,7 @@ use zooscope_protocol::action::{ExecutionResult, Prompt, SetData};
 use zooscope_protocol::api::{AuditDetail, AuditKind, AuditOutcome, ExecuteRequest};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest};
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::operation::{
-    ExecutionBody, OperationBody, OperationPlan, OperationPlanBody, PlanRequest,
-};
+use zooscope_protocol::operation::{ExecutionBody, OperationBody, OperationPlanBody, PlanRequest};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
 
@@ -218,7 +216,7 @@ impl ActionContext {
 
     /// Fails if the policy forbids the plan.
     async fn with_requirements(&self, plan: Plan) -> Result<ReviewedPlan, Refusal> {
-        let action = &plan.action;
+        let action = &plan.work.action;
         let checked = self.check_plan(&plan);
         let requirements = self
             .record_if_denied(action.kind().into(), action.path(), checked)
@@ -239,7 +237,7 @@ impl ActionContext {
         reviewed: &Plan,
         request: &ExecuteRequest,
     ) -> Result<ExecutionResult, ExecuteError> {
-        let action = &reviewed.action;
+        let action = &reviewed.work.action;
         self.require_permission(action).await?;
 
         let revision = self.live_revision(action).await?;
@@ -377,7 +375,7 @@ impl ActionContext {
 
     /// Checks the permission for all affected paths, and returns the requirements of the policy.
     fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
-        let permissions = Permission::for_action(&plan.action);
+        let permissions = Permission::for_action(&plan.work.action);
         let paths = permission::affected_paths(plan);
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;
@@ -451,14 +449,14 @@ impl ActionContext {
                 self.redact_plan(&mut plan);
 
                 OperationPlanBody {
-                    plan: OperationPlan::Action(plan),
+                    plan: plan.into(),
                     requirements: requirements.clone(),
                 }
             }
             ReviewedPlan::Job(job) => OperationPlanBody {
-                plan: OperationPlan::Job(
-                    job.redacted_plan(&job.visibility(&self.app, &self.principal)),
-                ),
+                plan: job
+                    .redacted_plan(&job.visibility(&self.app, &self.principal))
+                    .into(),
                 requirements: job.requirements.clone().into(),
             },
         }
@@ -469,7 +467,7 @@ impl ActionContext {
 
         // As in the ACL of a znode, the hashes are for administrators.
         if self.principal.role < Role::Admin {
-            plan.remove_password_hashes();
+            plan.work.remove_password_hashes();
         }
     }
 

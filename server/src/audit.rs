@@ -21,8 +21,8 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
+use zooscope_protocol::action::Transaction;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::action::{Confirmation, Prompt};
 use zooscope_protocol::api::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
@@ -105,7 +105,7 @@ pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     match &entry.path {
         Some(path) => ZnodePath::parse(path).into_iter().collect(),
         None => {
-            let steps = plan.into_iter().flat_map(|plan| &plan.steps);
+            let steps = plan.into_iter().flat_map(|plan| &plan.work.steps);
             steps.filter_map(Step::deletes).cloned().collect()
         }
     }
@@ -115,21 +115,14 @@ pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
 /// entries, and if the steps cannot be decoded.
 pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {
     let plan = entry.plan.as_ref()?;
-    Some(Plan {
-        digest: plan_field(plan, "digest")?,
-        action: plan_field(plan, "action")?,
-        scope: plan_field(plan, "scope")?,
-        steps: plan_field(plan, "steps")?,
-        identities: plan_field(plan, "identities")?,
-        guards: Vec::new(),
-        notes: Vec::new(),
-        warnings: Vec::new(),
-        effects: Vec::new(),
-        excluded: Vec::new(),
-        confirm: Confirmation::by_name(Prompt::Unknown, ""),
-        data_masked: false,
-        preview: None,
-    })
+    let work = Transaction::new(
+        plan_field(plan, "action")?,
+        plan_field(plan, "steps")?,
+        plan_field(plan, "identities")?,
+    );
+
+    let (digest, scope) = (plan_field(plan, "digest")?, plan_field(plan, "scope")?);
+    Some(Plan::unreviewed(digest, scope, work))
 }
 
 fn plan_field<T: DeserializeOwned>(plan: &serde_json::Value, name: &str) -> Option<T> {
@@ -182,6 +175,7 @@ impl AuditLog {
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
         // ZooKeeper has no transactions for ACLs.
         let replaces_acls = plan
+            .work
             .steps
             .iter()
             .any(|step| matches!(step, Step::SetAcl { .. }));
@@ -200,8 +194,11 @@ impl AuditLog {
 
     /// The detail that names the client whose lock a plan takes. `None` for other plans.
     pub fn release_detail(&self, plan: &Plan) -> Option<AuditDetail> {
-        let named = plan.deleted_znodes().find(|znode| znode.identity.is_some());
-        let holder = named.or_else(|| plan.deleted_znodes().next())?;
+        let named = plan
+            .work
+            .deleted_znodes()
+            .find(|znode| znode.identity.is_some());
+        let holder = named.or_else(|| plan.work.deleted_znodes().next())?;
         let name = holder.identity.as_deref();
         let name = name.map(|name| &name[..name.floor_char_boundary(self.config.data_bytes)]);
         let client = Client::new(
@@ -210,7 +207,7 @@ impl AuditLog {
             holder.session,
         );
 
-        match plan.action {
+        match plan.work.action {
             Action::Release(_) => Some(AuditDetail::LockReleased {
                 lock: (&plan.scope).into(),
                 client,

@@ -26,7 +26,10 @@ async fn bulk_skips_changed_items() {
 
     let request = bulk_request(BulkAction::DeadLetter {}, "/bulk/queue", Some("POISON"));
     let plan = console.plan_bulk(&request).await.unwrap();
-    assert_eq!((plan.count, plan.batches, plan.refused_count), (130, 3, 0));
+    assert_eq!(
+        (plan.count, plan.batches, plan.work.excluded_count),
+        (130, 3, 0)
+    );
     assert_eq!(plan.confirm.expected, "130");
 
     let wrong = console
@@ -164,9 +167,9 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         select: select(&targets),
     };
     let plan = console.plan_bulk(&request).await.unwrap();
-    assert_eq!((plan.count, plan.refused_count), (399, 1));
+    assert_eq!((plan.count, plan.work.excluded_count), (399, 1));
     assert_eq!(
-        (plan.refused[0].refusal.code, &plan.refused[0].path),
+        (plan.excluded[0].refusal.code, &plan.excluded[0].path),
         (RefusalCode::Changed, &targets[7].path)
     );
 

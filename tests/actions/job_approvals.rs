@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::{BulkAction, BulkPlan, BulkProgress, BulkState};
 use zooscope_protocol::codec::Codec;
-use zooscope_protocol::operation::{Operation, OperationPlan, OperationState};
+use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::{Content, RefusalCode, SubscriptionId, View};
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
@@ -62,7 +62,7 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
     let body = confirmation("60", "first");
 
     let asked = eve.request_approval(&plan.digest, &body).await;
-    assert_eq!(asked.plan, Some(OperationPlan::Job(plan.clone())));
+    assert_eq!(asked.plan, Some(plan.clone().into()));
     assert_eq!(
         eve.request_approval(&plan.digest, &body).await,
         asked,

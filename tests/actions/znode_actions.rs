@@ -10,8 +10,8 @@ use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
+use zooscope_protocol::action::{OperationPlan, Work};
 use zooscope_protocol::bulk::BulkState;
-use zooscope_protocol::operation::OperationPlan;
 use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, ZnodePath};
 
 const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
@@ -62,8 +62,14 @@ async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
         let answer = console.post("/clusters/test/plans", &action).await;
 
         match answer.result() {
-            Ok(OperationPlan::Action(plan)) if plan.steps.len() == znodes => Ok(target),
-            Ok(OperationPlan::Job(plan)) if plan.count as usize == znodes => Ok(target),
+            Ok(OperationPlan {
+                work: Work::Transaction(work),
+                ..
+            }) if work.steps.len() == znodes => Ok(target),
+            Ok(OperationPlan {
+                work: Work::Batches(work),
+                ..
+            }) if work.count as usize == znodes => Ok(target),
             other => Err(other.map(|plan| plan.digest().to_owned())),
         }
     })

@@ -35,7 +35,7 @@ pub async fn restore_job(console: &Console, job: &str) {
 
     assert_eq!(
         (ended.state, ended.done),
-        (BulkState::Done, plan.count),
+        (BulkState::Done, plan.work.count),
         "{:?}",
         ended.results
     );

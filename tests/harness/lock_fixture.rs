@@ -348,7 +348,8 @@ impl LockFixture {
                 .flat_map(|body| body.lock.holders)
             {
                 assert!(
-                    plan.deleted_znodes()
+                    plan.work
+                        .deleted_znodes()
                         .all(|znode| znode.czxid != holder.czxid),
                     "{path}"
                 );

@@ -25,14 +25,13 @@ use crate::{ApiClient, confirmation, eventually};
 /// Enough for the million znodes of `make soak`.
 const LARGE_TREE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
-/// The fields of a `Plan` or a `BulkPlan` that an operator reviews.
+/// The fields of an `OperationPlan` that an operator reviews.
 #[derive(Debug, Deserialize)]
 pub struct Review {
     pub digest: String,
     pub confirm: Confirmation,
     pub effects: Vec<Statement<Effect>>,
     pub warnings: Vec<Statement<Warning>>,
-    #[serde(alias = "refused")]
     pub excluded: Vec<ExcludedZnode>,
     /// The number of transactions. `None` unless it is a job.
     pub batches: Option<u32>,

@@ -99,11 +99,11 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         .await;
     assert!(
         matches!(
-            plan.steps.as_slice(),
+            plan.work.steps.as_slice(),
             [Step::Pin { .. }, Step::Delete { .. }]
         ),
         "{:?}",
-        plan.steps
+        plan.work.steps
     );
     assert!(
         first.check_stat(&holder).await.unwrap().is_none(),

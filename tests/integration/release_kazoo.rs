@@ -272,7 +272,10 @@ async fn evict_releases_all_locks_of_session() {
     }
 
     let plan = fixture.evict(&paths, "holder/evicted/Lock").await;
-    assert_eq!((plan.deleted_znodes().count(), plan.excluded.len()), (4, 0));
+    assert_eq!(
+        (plan.work.deleted_znodes().count(), plan.excluded.len()),
+        (4, 0)
+    );
     assert_eq!(plan.scope.as_str(), "/evicted/Election");
 
     for path in &paths {
@@ -280,6 +283,6 @@ async fn evict_releases_all_locks_of_session() {
             .release_lost_lock(path, &format!("holder{path}"))
             .await;
     }
-    let refused = fixture.console().plan(&plan.action).await.unwrap_err();
+    let refused = fixture.console().plan(&plan.work.action).await.unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotHolder);
 }

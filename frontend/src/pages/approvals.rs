@@ -4,7 +4,8 @@ mod decision;
 mod znodes;
 
 use leptos::prelude::*;
-use zooscope_protocol::operation::{Operation, OperationPlan, OperationState};
+use zooscope_protocol::action::OperationPlan;
+use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;
@@ -171,9 +172,9 @@ impl Card {
         });
 
         let kind = request.kind;
-        let title = move || match &*self.plan.read() {
-            Some(OperationPlan::Job(plan)) => text::bulk_title(&plan.action),
-            _ => text::request_title(kind),
+        let title = move || match self.plan.read().as_ref().and_then(OperationPlan::batches) {
+            Some(work) => text::bulk_title(&work.action),
+            None => text::request_title(kind),
         };
 
         let scope = request.scope.to_string();
@@ -223,16 +224,13 @@ impl Card {
     /// Reactive.
     fn plan_view(self) -> AnyView {
         match &*self.plan.read() {
-            Some(OperationPlan::Action(plan)) => untrack(|| {
-                view! {
-                    {current_znodes(self, &plan.identities)}
-                    <div class="request-plan">{plan_details(plan)}</div>
-                }
-                .into_any()
+            Some(plan) => untrack(|| {
+                let action = plan.to_action();
+                let znodes = plan.transaction().map(|work| current_znodes(self, &work.identities));
+                let job = job_plan(&self.original.read_value().cluster, plan);
+
+                view! { {znodes} <div class="request-plan">{action.as_ref().map(plan_details)} {job}</div> }.into_any()
             }),
-            Some(OperationPlan::Job(plan)) => {
-                view! { <div class="request-plan">{job_plan(&self.original.read_value().cluster, plan)}</div> }.into_any()
-            }
             None => match self.body.error() {
                 Some(error) => view! {
                     <div role="alert">{error_message(&error.message())}</div>
@@ -301,7 +299,7 @@ impl Card {
 /// The page that shows the scope of a request.
 fn page_of(request: &Operation, plan: Option<&OperationPlan>) -> Page {
     let scope = request.scope.to_string();
-    let plan = plan.and_then(OperationPlan::as_action);
+    let plan = plan.and_then(OperationPlan::transaction);
 
     match (request.kind, plan.map(|plan| &plan.action)) {
         (_, Some(Action::Evict(owner))) => Page::Session(owner.session.to_string()),

@@ -16,7 +16,7 @@ use crate::format::{Level, ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, CurrentUser, Review, Reviews, has_no_undo, use_fetch};
+use crate::state::{ClusterState, CurrentUser, Review, Reviews, use_fetch};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -68,9 +68,7 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
     let parsed_plan = stored_plan
         .clone()
         .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
-    let is_final = parsed_plan
-        .as_ref()
-        .is_some_and(|plan| has_no_undo(&plan.warnings));
+    let is_final = parsed_plan.as_ref().is_some_and(Plan::rules_out_undo);
 
     let plan = stored_plan.map(|plan| {
         let shown = match &parsed_plan {

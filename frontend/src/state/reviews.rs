@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::action::{EffectCode, ExecutionResult, ExpectedZnode, Warning, WarningCode};
+use zooscope_protocol::action::{
+    EffectCode, ExecutionResult, ExpectedZnode, OperationPlan, Transaction,
+};
 use zooscope_protocol::api::{ExecuteRequest, Problem};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::operation::{Operation, OperationPlan, OperationPlanBody, PlanRequest};
+use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::{
-    Action, ActionKind, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath,
+    Action, ActionKind, Item, Member, Node, Outcome, RefusalCode, RevisionId, ZnodePath,
 };
 
 use crate::api::{ApiError, Execution, StoredPlan};
@@ -101,19 +102,19 @@ impl Review {
 
     /// Continues the review after a request for approval.
     pub(crate) fn of_request(request: &Operation, plan: &OperationPlan) -> Self {
-        let OperationPlan::Action(plan) = plan else {
+        let Some(work) = plan.transaction() else {
             return Self::of_job(request);
         };
 
-        let target = plan.action.path();
-        let mut identities = plan.identities.iter();
+        let target = work.action.path();
+        let mut identities = work.identities.iter();
         let same = identities.find(|identity| Some(&identity.path) == target);
-        let seen = plan.action.target().and(same.or(plan.identities.first()));
+        let seen = work.action.target().and(same.or(work.identities.first()));
 
         Self::Action(ActionReview {
             cluster: request.cluster.clone(),
             scope: plan.scope.clone(),
-            action: plan.action.clone(),
+            action: work.action.clone(),
             seen: seen.cloned(),
         })
     }
@@ -176,7 +177,7 @@ impl Review {
 
 impl ActionReview {
     /// The state of the target when the plan was made.
-    pub(crate) fn current_identity<'a>(&self, plan: &'a Plan) -> Option<&'a ExpectedZnode> {
+    pub(crate) fn current_identity<'a>(&self, plan: &'a Transaction) -> Option<&'a ExpectedZnode> {
         let seen = self.seen.as_ref()?;
         let same = plan
             .identities
@@ -208,7 +209,7 @@ impl ActionReview {
         }
     }
 
-    pub(crate) fn other_identities(&self, plan: &Plan) -> Vec<ExpectedZnode> {
+    pub(crate) fn other_identities(&self, plan: &Transaction) -> Vec<ExpectedZnode> {
         let seen = self
             .current_identity(plan)
             .or(self.seen.as_ref())
@@ -278,7 +279,7 @@ impl Stage {
         };
 
         match response {
-            Ok(new) if new.plan.digest() == shown.plan.digest() => Some(Self::Ready(new)),
+            Ok(new) if new.plan.digest == shown.plan.digest => Some(Self::Ready(new)),
             // Connection problems say nothing about the plan.
             Err(error) if error.is_connection_problem() => None,
             response => Some(Self::Changed(shown.clone(), response)),
@@ -421,13 +422,13 @@ impl Reviews {
 
     fn remember_job(self, plan: &OperationPlan, review: &Review) {
         let can_plan_again = match review {
-            Review::Action(_) => plan.as_action().is_none(),
+            Review::Action(_) => plan.is_job(),
             Review::Job(job) => matches!(job.source, JobSource::New(_)),
         };
 
         if can_plan_again {
             self.requested_jobs.update_value(|jobs| {
-                jobs.insert(0, (plan.digest().to_owned(), review.clone()));
+                jobs.insert(0, (plan.digest.clone(), review.clone()));
                 jobs.truncate(MAX_REMEMBERED_JOBS);
             });
         }
@@ -519,14 +520,14 @@ fn stage_after_problem(
 ) -> Stage {
     if let Some(new) = problem.plan.take() {
         let new = OperationPlanBody {
-            plan: OperationPlan::Action(*new),
+            plan: (*new).into(),
             requirements: plan.requirements.clone(),
         };
         return Stage::Changed(plan, Ok(new));
     }
 
     let code = problem.code;
-    let is_job = plan.plan.as_action().is_none();
+    let is_job = plan.plan.is_job();
     let error = ApiError::Problem(problem);
 
     match code {
@@ -563,29 +564,10 @@ fn is_input_problem(code: RefusalCode) -> bool {
 }
 
 pub(crate) fn promises_undo(plan: &OperationPlan) -> bool {
-    let effects = match plan {
-        OperationPlan::Action(plan) => &plan.effects,
-        OperationPlan::Job(plan) => &plan.effects,
-    };
-
     // A job that deletes items has the warnings of their plans, but not their effects.
     let is_promise = |code| matches!(code, EffectCode::CanBeRestored | EffectCode::ItemsDeleted);
 
-    effects.iter().any(|effect| is_promise(effect.code())) && !rules_out_undo(plan)
-}
-
-/// Plans of actions that never have an undo, such as a release, neither promise nor rule out one.
-pub(crate) fn rules_out_undo(plan: &OperationPlan) -> bool {
-    has_no_undo(match plan {
-        OperationPlan::Action(plan) => &plan.warnings,
-        OperationPlan::Job(plan) => &plan.warnings,
-    })
-}
-
-pub(crate) fn has_no_undo(warnings: &[Statement<Warning>]) -> bool {
-    warnings
-        .iter()
-        .any(|warning| warning.code() == WarningCode::NoUndo)
+    plan.effects.iter().any(|effect| is_promise(effect.code())) && !plan.rules_out_undo()
 }
 
 pub(crate) fn expected_member(member: &Member) -> ExpectedZnode {

@@ -30,11 +30,11 @@ impl ReleasedHolder {
     pub fn of_plan(state: &ClusterState, plan: &Plan, released: Timestamp) -> Vec<Self> {
         const MAX_HOLDERS: usize = 20;
 
-        if matches!(plan.action, Action::Cure(_)) {
+        if matches!(plan.work.action, Action::Cure(_)) {
             return Vec::new();
         }
 
-        let holders = plan.deleted_znodes().filter_map(|znode| {
+        let holders = plan.work.deleted_znodes().filter_map(|znode| {
             let session = znode.session?;
             let (path, lock, member) = state.contender(&znode.path)?;
             let (kind, _) = state.kind_of(&path, lock);

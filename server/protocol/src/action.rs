@@ -16,9 +16,9 @@ pub use items::{
 pub use plan::{
     AclGrant, Blockage, ComparedVersion, Confirmation, ConsumerLibrary, CurableFinding,
     DirectoryKind, Effect, EffectCode, EphemeralOwner, ExcludedZnode, ExpectedZnode, Guard,
-    GuardCode, IrreversibleChange, JobUnit, MissingWatches, NamedLock, Plan, Preview, Prompt,
-    PromptCode, Protection, RecipeDirectory, SavedContent, Step, SubtreeChange, TailPosition,
-    TouchedZnode, Warning, WarningCode,
+    GuardCode, IrreversibleChange, JobUnit, MissingWatches, NamedLock, OperationPlan, Plan,
+    Preview, Prompt, PromptCode, Protection, RecipeDirectory, SavedContent, Step, SubtreeChange,
+    TailPosition, TouchedZnode, Transaction, Warning, WarningCode, Work,
 };
 pub use refusal::{Refusal, RefusalCode};
 pub use transfer::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};

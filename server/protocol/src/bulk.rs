@@ -3,15 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::action::{
-    Confirmation, DeadLetter, Due, Effect, ExcludedZnode, GiveBack, Requeue, ReturnPosition,
-    SetAcl, Transfer, Warning,
+    DeadLetter, Due, GiveBack, OperationPlan, Requeue, ReturnPosition, SetAcl, Transfer,
 };
 use crate::api::AuditDetail;
 use crate::compare::Comparison;
 use crate::fact::{Statement, fact};
-use crate::{
-    AclEntry, Action, ActionKind, Refusal, RefusalCode, Target, TeamNote, Timestamp, ZnodePath,
-};
+use crate::{AclEntry, Action, ActionKind, Refusal, RefusalCode, Target, Timestamp, ZnodePath};
 
 /// The request for the plan of a bulk job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,34 +120,23 @@ pub struct SelectedJob {
     pub job: String,
 }
 
-/// The items and effects of a bulk action.
+/// The plan of a job.
+pub type BulkPlan = OperationPlan<Batches>;
+
+/// The items or znodes of a job, which it changes in several transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct BulkPlan {
-    /// SHA-256 of the cluster, the action and the items, in hexadecimal.
-    pub digest: String,
+pub struct Batches {
     /// The action on each item.
     pub action: BulkAction,
-    /// The queue, or the closest common ancestor of all items.
-    pub scope: ZnodePath,
     /// The number of items or znodes. A moved znode counts twice: it is created and deleted.
     pub count: u32,
     /// The number of transactions.
     pub batches: u32,
     /// The first hundred items, in the order of their processing.
     pub selected: Vec<ZnodePath>,
-    /// The first thousand items that are left out.
-    pub refused: Vec<ExcludedZnode>,
     /// The number of items that are left out.
-    pub refused_count: u32,
-    pub warnings: Vec<Statement<Warning>>,
-    /// The notes and runbooks that are declared for its znodes.
-    #[serde(default)]
-    pub notes: Vec<TeamNote>,
-    /// The expected consequences.
-    pub effects: Vec<Statement<Effect>>,
-    /// The text that the operator types to confirm.
-    pub confirm: Confirmation,
+    pub excluded_count: u32,
     /// Only for `import`, `copy` and `move`.
     pub transfer: Option<Box<TransferPlan>>,
 }

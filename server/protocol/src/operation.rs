@@ -5,10 +5,10 @@ use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use crate::action::{Confirmation, ExecutionResult};
+use crate::action::{Confirmation, ExecutionResult, OperationPlan};
 use crate::api::{PlanWithRequirements, Requirements};
-use crate::bulk::{BulkPlan, BulkProgress, BulkRequest};
-use crate::{Action, ActionKind, Plan, Timestamp, ZnodePath};
+use crate::bulk::{BulkProgress, BulkRequest};
+use crate::{Action, ActionKind, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/plans`: an action and a selection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -19,15 +19,6 @@ pub enum PlanRequest {
     Action(Action),
     /// An action on many items or znodes. It runs in batches, and skips those that change.
     Job(BulkRequest),
-}
-
-/// The plan for a [`PlanRequest`] of the same variant.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(untagged)]
-pub enum OperationPlan {
-    Action(Plan),
-    Job(BulkPlan),
 }
 
 /// The answer to `POST /clusters/C/plans`.
@@ -143,34 +134,11 @@ impl Operation {
     }
 }
 
-impl OperationPlan {
-    /// Identifies the plan in `…/plans/ID/execute`.
-    pub fn digest(&self) -> &str {
-        match self {
-            Self::Action(plan) => &plan.digest,
-            Self::Job(plan) => &plan.digest,
-        }
-    }
-
-    /// `None` for a job.
-    pub fn as_action(&self) -> Option<&Plan> {
-        match self {
-            Self::Action(plan) => Some(plan),
-            Self::Job(_) => None,
-        }
-    }
-}
-
 impl OperationPlanBody {
     /// The text that the user must type. A job always has one.
     pub fn confirmation(&self) -> Option<&Confirmation> {
-        match &self.plan {
-            OperationPlan::Action(plan) => {
-                let is_required = plan.always_needs_confirmation() || self.requirements.typed;
-                is_required.then_some(&plan.confirm)
-            }
-            OperationPlan::Job(plan) => Some(&plan.confirm),
-        }
+        let is_required = self.plan.always_needs_confirmation() || self.requirements.typed;
+        is_required.then_some(&self.plan.confirm)
     }
 }
 

@@ -262,7 +262,7 @@ impl Authorizer {
         self.check_dead_letter_exposure(plan, cluster)?;
         self.check_unmasking(principal, plan, cluster)?;
 
-        let permissions = Permission::for_action(&plan.action);
+        let permissions = Permission::for_action(&plan.work.action);
         self.check_protection(
             principal,
             &permissions,
@@ -281,7 +281,7 @@ impl Authorizer {
     ) -> Result<(), Refusal> {
         let visibility = self.visibility(principal, cluster);
 
-        plan.steps.iter().try_for_each(|step| match step {
+        plan.work.steps.iter().try_for_each(|step| match step {
             Step::SetAcl { path, .. } => visibility.check_acl_change(path),
             Step::Move { from, prefix: to } | Step::Rename { from, path: to }
                 if !visibility.can_see_data(from) && visibility.can_see_data(to) =>
@@ -333,7 +333,7 @@ impl Authorizer {
     /// but not one from `[[dead_letter]]`.
     fn check_dead_letter_exposure(&self, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
         let policy = self.policy();
-        let exposed = plan.steps.iter().find_map(|step| match step {
+        let exposed = plan.work.steps.iter().find_map(|step| match step {
             Step::CreateOrigin { path, of, .. }
                 if policy.exposes_dead_letter(cluster, of, path) =>
             {

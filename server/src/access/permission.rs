@@ -16,17 +16,18 @@ pub fn named_paths(action: &Action) -> BTreeSet<ZnodePath> {
 
 /// The paths that a plan reads, checks or writes.
 pub fn plan_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
-    plan.steps
+    plan.work
+        .steps
         .iter()
         .flat_map(step_paths)
-        .chain(action_paths(&plan.action))
+        .chain(action_paths(&plan.work.action))
 }
 
 /// The paths of a plan with their parents.
 pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
     let mut paths = with_parents(plan_paths(plan));
     paths.insert(plan.scope.clone());
-    if let Action::DeleteTree(target) = &plan.action {
+    if let Action::DeleteTree(target) = &plan.work.action {
         paths.extend(target.path.parent());
     }
     paths
@@ -34,7 +35,7 @@ pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
 
 /// The znodes that a plan creates, changes or deletes.
 pub fn written_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
-    plan.steps.iter().filter_map(|step| match step {
+    plan.work.steps.iter().filter_map(|step| match step {
         Step::SetData { path, .. } | Step::SetAcl { path, .. } => Some(path),
         step => step.deletes().or_else(|| step.creates()),
     })

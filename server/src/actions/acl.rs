@@ -153,9 +153,10 @@ impl AclChange {
         };
 
         let changes: Option<Vec<Self>> = plan
+            .work
             .steps
             .iter()
-            .zip(&plan.identities)
+            .zip(&plan.work.identities)
             .map(change)
             .collect();
         changes.filter(|changes| !changes.is_empty())

@@ -30,7 +30,7 @@ use crate::access::{Need, Principal, Visibility};
 use crate::app::App;
 
 pub(super) const MAX_SELECTED_LISTED: usize = 100;
-const MAX_REFUSED_LISTED: usize = 1_000;
+const MAX_EXCLUDED_LISTED: usize = 1_000;
 
 #[derive(Debug)]
 pub(super) struct BulkJob {
@@ -125,7 +125,7 @@ impl BulkJob {
         };
 
         Self {
-            size: items + plan.refused.len(),
+            size: items + plan.excluded.len(),
             plan,
             work,
             needs,
@@ -160,8 +160,8 @@ impl BulkJob {
         let mut plan = self.plan.clone();
         plan.redact(visibility);
 
-        plan.refused_count = to_u32(plan.refused.len());
-        plan.refused.truncate(MAX_REFUSED_LISTED);
+        plan.work.excluded_count = to_u32(plan.excluded.len());
+        plan.excluded.truncate(MAX_EXCLUDED_LISTED);
         plan
     }
 }
@@ -173,7 +173,7 @@ pub(super) fn to_u32(count: usize) -> u32 {
 #[cfg(test)]
 pub(super) mod tests {
     use zooscope_protocol::action::{Confirmation, Prompt};
-    use zooscope_protocol::bulk::BulkAction;
+    use zooscope_protocol::bulk::{Batches, BulkAction};
     use zooscope_protocol::{Target, Zxid};
 
     use super::*;
@@ -195,18 +195,20 @@ pub(super) mod tests {
 
         let plan = BulkPlan {
             digest: digest.into(),
-            action: BulkAction::Delete {},
             scope: ZnodePath::parse("/q").unwrap(),
-            count: to_u32(paths.len()),
-            batches: 1,
-            selected: planning::first_paths(&items),
-            refused: Vec::new(),
-            refused_count: 0,
             warnings: Vec::new(),
             notes: Vec::new(),
             effects: Vec::new(),
             confirm: Confirmation::by_count(Prompt::ItemCount, paths.len()),
-            transfer: None,
+            excluded: Vec::new(),
+            work: Batches {
+                action: BulkAction::Delete {},
+                count: to_u32(paths.len()),
+                batches: 1,
+                selected: planning::first_paths(&items),
+                excluded_count: 0,
+                transfer: None,
+            },
         };
 
         let need = Need {
@@ -230,9 +232,9 @@ pub(super) mod tests {
     #[test]
     fn plan_lists_the_first_items_that_the_reader_may_see() {
         let small = job("1", &["/q/a", "/q/b"]).redacted_plan(&hiding("/q/a"));
-        assert_eq!(small.selected, [ZnodePath::parse("/q/b").unwrap()]);
+        assert_eq!(small.work.selected, [ZnodePath::parse("/q/b").unwrap()]);
 
         let large = job("2", &["/q/a"; 101]).redacted_plan(&Visibility::default());
-        assert_eq!((large.selected.len(), large.count), (100, 101));
+        assert_eq!((large.work.selected.len(), large.work.count), (100, 101));
     }
 }

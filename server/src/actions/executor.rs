@@ -82,11 +82,11 @@ impl Execution {
             cluster: context.name().to_owned(),
             reason: Some(request.reason.trim().to_owned()),
             ticket: ticket.map(str::to_owned),
-            undoes: match &plan.action {
+            undoes: match &plan.work.action {
                 Action::Restore(restore) => Some(restore.audit_id.clone()),
                 _ => None,
             },
-            ..new_action(&context.principal, audit_id, plan.action.kind().into())
+            ..new_action(&context.principal, audit_id, plan.work.action.kind().into())
         };
 
         let mut execution = Self {
@@ -103,10 +103,11 @@ impl Execution {
     }
 
     fn update_target(&mut self) {
-        let target = self.plan.action.target();
+        let target = self.plan.work.action.target();
         // A returning item may have a new znode since the review.
         let znode = self
             .plan
+            .work
             .identities
             .first()
             .filter(|_| target.is_some())
@@ -120,7 +121,7 @@ impl Execution {
                 session: target.session,
             });
         } else {
-            let path = match &self.plan.action {
+            let path = match &self.plan.work.action {
                 Action::Restore(_) => Some(&self.plan.scope),
                 action => action.path(),
             };
@@ -170,8 +171,8 @@ impl Execution {
             _ => true,
         };
 
-        self.plan.deleted_znodes().all(is_gone)
-            && self.plan.steps.iter().all(is_written)
+        self.plan.work.deleted_znodes().all(is_gone)
+            && self.plan.work.steps.iter().all(is_written)
             && commit
                 .created
                 .iter()
@@ -240,7 +241,7 @@ impl Execution {
             Some(session) => session,
             None => open_session(&cluster.config).await?,
         };
-        if is_item_free(&context.mirror.current(), &self.plan.action).is_none() {
+        if is_item_free(&context.mirror.current(), &self.plan.work.action).is_none() {
             return self.commit(&session, &app.audit).await;
         }
 
@@ -375,7 +376,7 @@ impl Execution {
         znodes: &VerifiedZnodes,
         audit: &AuditLog,
     ) -> Result<(), Failure> {
-        if self.payloads.saving == Saving::Nothing || returns_items(&self.plan.action) {
+        if self.payloads.saving == Saving::Nothing || returns_items(&self.plan.work.action) {
             return Ok(());
         }
 
@@ -397,7 +398,7 @@ async fn wait_until_free(
     deadline: Instant,
 ) -> Result<Plan, Refusal> {
     let is_free = |revision: &Revision| {
-        revision.id > tried && is_item_free(revision, &plan.action) != Some(false)
+        revision.id > tried && is_item_free(revision, &plan.work.action) != Some(false)
     };
     let timeout = deadline.saturating_duration_since(Instant::now());
     let revision = context.mirror.wait_for(timeout, is_free).await;
@@ -408,7 +409,7 @@ async fn wait_until_free(
         .into());
     }
 
-    let next = plan_following(&revision, &context.digest_salt(), &plan.action)?;
+    let next = plan_following(&revision, &context.digest_salt(), &plan.work.action)?;
     if next.digest != plan.digest && without_undo(&next.digest) != plan.digest {
         return Err(ExecutionRefusal::QueueChanged.into());
     }
@@ -419,7 +420,7 @@ async fn wait_until_free(
 
 /// After a `revoke`, returns whether the holder has released the lock.
 async fn wait_for_revoke(context: &ActionContext, plan: &Plan) -> Option<bool> {
-    let Action::Revoke(target) = &plan.action else {
+    let Action::Revoke(target) = &plan.work.action else {
         return None;
     };
     let is_gone = |revision: &Revision| !Mirror::contains(revision, &target.path, target.czxid);
@@ -434,9 +435,10 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     }
 
     let is_sequential = |step: &Step| matches!(step, Step::Move { .. } | Step::Create { .. });
-    if !plan.steps.iter().any(is_sequential) {
+    if !plan.work.steps.iter().any(is_sequential) {
         // Only items that return to the head of their queue can be taken this fast.
         return plan
+            .work
             .deleted_znodes()
             .any(|znode| znode.path.parent() == created.parent());
     }
@@ -514,13 +516,13 @@ impl OpenAction {
         let Some(plan) = self
             .plan
             .as_ref()
-            .filter(|plan| plan.deleted_znodes().next().is_some())
+            .filter(|plan| plan.work.deleted_znodes().next().is_some())
         else {
             return Ok(Err(Failure::Undecidable));
         };
 
         session.sync().await?;
-        for ExpectedZnode { path, czxid, .. } in plan.deleted_znodes() {
+        for ExpectedZnode { path, czxid, .. } in plan.work.deleted_znodes() {
             let still_exists = match session.stat(path).await {
                 Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid),
                 Err(Error::NoAuth) => true,
@@ -590,7 +592,7 @@ async fn record_verdict(
     let deleted = plan
         .filter(|_| verdict.is_ok())
         .into_iter()
-        .flat_map(Plan::deleted_znodes);
+        .flat_map(|plan| plan.work.deleted_znodes());
     for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
         cluster.add_release_to_incidents(znode, user_name(entry));
     }

@@ -58,8 +58,12 @@ pub(super) struct Lifetime {
 impl Operation {
     pub(super) fn new(owner: &Principal, cluster: &str, plan: ReviewedPlan) -> Self {
         let (digest, kind, scope) = match &plan {
-            ReviewedPlan::Action(plan, _) => (&plan.digest, plan.action.kind(), &plan.scope),
-            ReviewedPlan::Job(job) => (&job.plan.digest, job.plan.action.kind(), &job.plan.scope),
+            ReviewedPlan::Action(plan, _) => (&plan.digest, plan.work.action.kind(), &plan.scope),
+            ReviewedPlan::Job(job) => (
+                &job.plan.digest,
+                job.plan.work.action.kind(),
+                &job.plan.scope,
+            ),
         };
 
         Self {
@@ -117,7 +121,7 @@ impl ReviewedPlan {
         match self {
             Self::Action(plan, _) => Cow::Owned(vec![Need {
                 cluster: cluster.to_owned(),
-                permissions: Permission::for_action(&plan.action),
+                permissions: Permission::for_action(&plan.work.action),
                 paths: permission::affected_paths(plan),
             }]),
             Self::Job(job) => Cow::Borrowed(&job.needs),
@@ -127,7 +131,7 @@ impl ReviewedPlan {
     /// The znode that the audit log names if the execution is denied.
     pub(super) fn path(&self) -> Option<&ZnodePath> {
         match self {
-            Self::Action(plan, _) => plan.action.path(),
+            Self::Action(plan, _) => plan.work.action.path(),
             Self::Job(job) => Some(&job.plan.scope),
         }
     }

@@ -124,16 +124,16 @@ impl ActionContext {
             Step::SetAcl {
                 path, acl_version, ..
             },
-        ] = plan.steps.as_slice()
+        ] = plan.work.steps.as_slice()
         {
             self.check_acl_version(path, *acl_version).await?;
         }
 
-        plan.preview = self.preview(revision, &plan).await;
+        plan.work.preview = self.preview(revision, &plan).await;
         self.add_promise(revision, &mut plan).await?;
 
         // ACLs are replaced without a transaction, and so without a marker.
-        if !matches!(plan.action, Action::SetAcl(_)) {
+        if !matches!(plan.work.action, Action::SetAcl(_)) {
             let markers = super::commit_marker::parent_effect(revision);
             plan.effects.extend(markers.map(Into::into));
         }

@@ -13,14 +13,14 @@ impl ActionContext {
         let whole = |data: &Bytes| Some(ShownData::whole(Some(&data.0)));
         let readable = |path| revision.tree.get(path).filter(|znode| znode.readable());
 
-        let (path, before, after) = match &plan.action {
+        let (path, before, after) = match &plan.work.action {
             Action::SetData(SetData { target, data }) => {
                 let before = self.whole_data(&target.path, readable(&target.path)?).await;
                 (&target.path, Some(before), whole(data))
             }
             Action::Create(Create { path, data, .. }) => (path, None, whole(data)),
             Action::Put(put) => (
-                plan.steps.iter().find_map(item_prefix)?,
+                plan.work.steps.iter().find_map(item_prefix)?,
                 None,
                 whole(&put.data),
             ),
@@ -30,7 +30,7 @@ impl ActionContext {
             | Action::DeadLetter(_)
             | Action::Replay(_) => {
                 // A returning item may have another znode than the action names.
-                let path = &plan.identities.first()?.path;
+                let path = &plan.work.identities.first()?.path;
                 (path, Some(mirrored_data(readable(path)?)), None)
             }
             _ => return None,

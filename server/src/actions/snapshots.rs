@@ -101,7 +101,7 @@ async fn emptied_parents(
         return Vec::new();
     }
 
-    let deleted: BTreeSet<&ZnodePath> = plan.steps.iter().filter_map(Step::deletes).collect();
+    let deleted: BTreeSet<&ZnodePath> = plan.work.steps.iter().filter_map(Step::deletes).collect();
     // By depth, how many children each directory loses.
     let mut losses = BTreeMap::<(usize, ZnodePath), i32>::new();
     for parent in deleted.iter().filter_map(|path| path.parent()) {

@@ -133,6 +133,7 @@ pub(super) async fn read_znodes(
 ) -> Result<VerifiedZnodes, Failure> {
     let mut znodes = VerifiedZnodes::new();
     for (expected, read) in plan
+        .work
         .identities
         .iter()
         .zip(read_identities(session, plan).await?)
@@ -158,7 +159,7 @@ pub(super) async fn read_znodes(
 type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
 
 async fn read_identities(session: &SessionHandle, plan: &Plan) -> Result<Vec<ZnodeRead>, Error> {
-    let paths = plan.identities.iter().map(|znode| znode.path.clone());
+    let paths = plan.work.identities.iter().map(|znode| znode.path.clone());
     session.read_all(&paths.collect::<Vec<_>>()).await
 }
 
@@ -329,7 +330,7 @@ impl Sources<'_> {
 
     /// Fails if the znode already has this data.
     fn new_data(&self, path: &ZnodePath, sha256: &str) -> Result<Option<Vec<u8>>, Failure> {
-        let data = match &self.plan.action {
+        let data = match &self.plan.work.action {
             Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == sha256 => {
                 Some(data.0.clone())
             }
@@ -376,7 +377,7 @@ impl Transaction {
         let mut unlock = Vec::new();
         let mut directories = BTreeSet::new();
 
-        for (index, step) in plan.steps.iter().enumerate() {
+        for (index, step) in plan.work.steps.iter().enumerate() {
             match step {
                 Step::Pin { path, czxid } => {
                     checks.push((pin(session, path, *czxid).await?, index));
@@ -431,6 +432,7 @@ impl Transaction {
         plan: &Plan,
     ) -> Result<(), Failure> {
         for (znode, read) in plan
+            .work
             .identities
             .iter()
             .zip(read_identities(session, plan).await?)
@@ -453,7 +455,9 @@ impl Transaction {
     }
 
     fn step_of<'a>(&self, plan: &'a Plan, write: usize) -> Option<&'a Step> {
-        plan.steps.get(self.steps.get(write).copied().flatten()?)
+        plan.work
+            .steps
+            .get(self.steps.get(write).copied().flatten()?)
     }
 
     /// Maps each moved item to its new path, and each new item to itself. `created` are the paths of all created znodes.
@@ -514,7 +518,7 @@ async fn read_acls(
     session: &SessionHandle,
     plan: &Plan,
 ) -> Result<BTreeMap<ZnodePath, Vec<AclEntry>>, Failure> {
-    let steps = plan.steps.iter().filter_map(|step| match step {
+    let steps = plan.work.steps.iter().filter_map(|step| match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => Some(from),
         Step::CreateDirectory { acl_of, .. } | Step::Create { acl_of, .. } => Some(acl_of),
         Step::CreateOrigin { of, .. } => Some(of),
@@ -628,7 +632,7 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
         Step::Recreate { path, .. } => path,
         Step::RaiseCounter { path, .. } => return path.child(COUNTER_CHILD).ok(),
         Step::TryLock { path } => {
-            let mut items = plan.identities.iter().map(|znode| &znode.path);
+            let mut items = plan.work.identities.iter().map(|znode| &znode.path);
             items
                 .find(|item| item.name() == path.name())
                 .unwrap_or(path)

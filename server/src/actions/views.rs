@@ -227,8 +227,8 @@ impl ActionContext {
             return false;
         }
 
-        let revision = self.fresh_revision(&plan.action).await;
-        let now = self.make_plan(&revision, &plan.action).await;
+        let revision = self.fresh_revision(&plan.work.action).await;
+        let now = self.make_plan(&revision, &plan.work.action).await;
         !now.is_ok_and(|(now, _)| now.digest == plan.digest)
     }
 }

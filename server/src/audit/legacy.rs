@@ -142,7 +142,7 @@ mod tests {
 
         let plan: Plan = serde_json::from_value(Value::Object(plan)).unwrap();
         assert_eq!(plan.scope.as_str(), "/a");
-        assert!(matches!(plan.steps[0], Step::RequestRelease { .. }));
+        assert!(matches!(plan.work.steps[0], Step::RequestRelease { .. }));
         assert_eq!(plan.warnings[0].code(), WarningCode::Protection);
         assert_eq!(plan.effects[0].to_string(), "Back.");
         assert_eq!(plan.confirm.what.to_string(), "the name");

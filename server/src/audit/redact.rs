@@ -39,14 +39,16 @@ pub(super) fn redact_snapshot(snapshot: ZnodeSnapshot, config: &Audit) -> AuditS
 
 /// Removes masked data, and truncates other data and the names of clients.
 pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
-    plan.preview = None;
-    plan.remove_password_hashes();
+    plan.work.preview = None;
+    plan.work.remove_password_hashes();
     plan.redact(&Masks(config.masks.clone()));
 
     // A multiple of three, so that the base64 text has no padding.
-    plan.truncate_data(config.data_bytes.next_multiple_of(3));
+    plan.work
+        .truncate_data(config.data_bytes.next_multiple_of(3));
 
     let names = plan
+        .work
         .identities
         .iter_mut()
         .filter_map(|znode| znode.identity.as_mut());

@@ -367,10 +367,8 @@ async fn undos_are_found_by_their_column_or_their_plan() {
         let restore = Restore {
             audit_id: undone.to_owned(),
         };
-        let plan = Plan {
-            action: Action::Restore(restore),
-            ..plan("/l/x")
-        };
+        let mut plan = plan("/l/x");
+        plan.work.action = Action::Restore(restore);
 
         audit.record_intent(&entry, &plan).await.unwrap();
         entry

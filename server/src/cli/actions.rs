@@ -8,16 +8,14 @@ use serde_json::{Value, json};
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
-use zooscope_protocol::operation::{
-    ApprovalRequired, Operation, OperationPlan, OperationPlanBody, PlanRequest,
-};
+use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, SessionId, Target, ZnodePath};
 use zooscope_system::secret::random_id;
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
-use super::plans::{describe_action, describe_job};
+use super::plans::describe;
 use super::source::Source;
 use super::views::{cell, holder};
 use super::{Failure, one_line, print};
@@ -168,10 +166,7 @@ pub(super) async fn execute(
 ) -> Result<(), Failure> {
     let answer = client.post("plans", &json!(request)).await?;
     let body: OperationPlanBody = from_json(&answer)?;
-    let description = match &body.plan {
-        OperationPlan::Action(plan) => describe_action(plan, &client.cluster, flags.verbose),
-        OperationPlan::Job(plan) => describe_job(plan, &client.cluster),
-    };
+    let description = describe(&body.plan, &client.cluster, flags.verbose);
 
     let source = Source::required(client.take_source().await)?;
     source.report(flags.json);
@@ -188,8 +183,8 @@ pub(super) async fn execute(
     let request = ask_for_input(&body, flags)?;
 
     // A job continues without this process, so Ctrl-C must stop it from its first moment.
-    let interrupt = body.plan.as_action().is_none().then(Interrupt::listen);
-    let path = format!("plans/{}/execute", body.plan.digest());
+    let interrupt = body.plan.is_job().then(Interrupt::listen);
+    let path = format!("plans/{}/execute", body.plan.digest);
     let mut answer = client.post(&path, &json!(request)).await?;
 
     let needs_approval = from_json::<ApprovalRequired>(&answer).is_ok();

@@ -1,25 +1,42 @@
 //! Plans and comparisons as text.
 
-use zooscope_protocol::action::{ExcludedZnode, Preview};
-use zooscope_protocol::bulk::BulkPlan;
+use zooscope_protocol::action::{ExcludedZnode, OperationPlan, Preview, Transaction, Work};
+use zooscope_protocol::bulk::Batches;
 use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::compare::{
     Comparison, ComparisonCounts, DifferenceKind, ShownData, ZnodeDifference,
 };
 use zooscope_protocol::fact::{Fact, Statement};
-use zooscope_protocol::{Bytes, Plan, TeamNote};
+use zooscope_protocol::{Bytes, TeamNote, ZnodePath};
 
 use super::one_line;
 use super::views::cell;
 
 pub(super) const MAX_LISTED_ZNODES: usize = 20;
 
-pub(super) fn describe_action(plan: &Plan, cluster: &str, is_verbose: bool) -> String {
-    let mut text = format!(
-        "Plan: {} {} in cluster {cluster}\n",
-        plan.action.kind(),
-        cell(&plan.scope)
-    );
+pub(super) fn describe(plan: &OperationPlan, cluster: &str, is_verbose: bool) -> String {
+    let mut text = match &plan.work {
+        Work::Transaction(work) => describe_action(work, &plan.scope, cluster),
+        Work::Batches(work) => describe_job(work, &plan.scope, cluster),
+    };
+
+    let mut effects = plan.effects.clone();
+    effects.retain(|effect| is_verbose || !effect.code().is_detail());
+
+    text += &skipped(&plan.excluded, plan.excluded_count() as usize);
+    text += &labelled("Effect", &effects);
+    text += &labelled("Risk", &plan.warnings);
+    text += &notes(&plan.notes);
+    if let Some(work) = plan.transaction().filter(|_| is_verbose) {
+        text += &labelled("Check", &work.guards);
+    }
+
+    text
+}
+
+fn describe_action(plan: &Transaction, scope: &ZnodePath, cluster: &str) -> String {
+    let kind = plan.action.kind();
+    let mut text = format!("Plan: {kind} {} in cluster {cluster}\n", cell(scope));
     for znode in plan.deleted_znodes() {
         text += &format!("  Deletes  {}\n", cell(&znode.path));
         if let Some(session) = znode.session {
@@ -38,21 +55,10 @@ pub(super) fn describe_action(plan: &Plan, cluster: &str, is_verbose: bool) -> S
         }
     }
 
-    let mut effects = plan.effects.clone();
-    effects.retain(|effect| is_verbose || !effect.code().is_detail());
-
-    text += &skipped(&plan.excluded, plan.excluded.len());
-    text += &labelled("Effect", &effects);
-    text += &labelled("Risk", &plan.warnings);
-    text += &notes(&plan.notes);
-    if is_verbose {
-        text += &labelled("Check", &plan.guards);
-    }
-
     text
 }
 
-pub(super) fn describe_job(plan: &BulkPlan, cluster: &str) -> String {
+fn describe_job(plan: &Batches, scope: &ZnodePath, cluster: &str) -> String {
     let source = plan.transfer.as_ref().map(|transfer| {
         let path = one_line(transfer.comparison.source_path.as_str());
         match &transfer.request.from {
@@ -68,7 +74,7 @@ pub(super) fn describe_job(plan: &BulkPlan, cluster: &str) -> String {
         "Plan: {} {}{} in cluster {cluster}\n  Changes  {} (transactions: {})\n",
         plan.action.kind(),
         source.unwrap_or_default(),
-        one_line(plan.scope.as_str()),
+        one_line(scope.as_str()),
         plan.count,
         plan.batches
     );
@@ -84,10 +90,7 @@ pub(super) fn describe_job(plan: &BulkPlan, cluster: &str) -> String {
         }
     }
 
-    text += &skipped(&plan.refused, plan.refused_count as usize);
-    text + &labelled("Effect", &plan.effects)
-        + &labelled("Risk", &plan.warnings)
-        + &notes(&plan.notes)
+    text
 }
 
 fn notes(notes: &[TeamNote]) -> String {

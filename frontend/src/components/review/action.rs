@@ -35,8 +35,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
 
     let is_action = move || {
         let body = dialog.shown_plan.read();
-        body.as_ref()
-            .is_some_and(|body| body.plan.as_action().is_some())
+        body.as_ref().is_some_and(|body| !body.plan.is_job())
     };
     let plan = move || {
         let action_plan = when(is_action, move || plan_view(dialog, review, target));
@@ -56,7 +55,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
 
 fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHandle) -> AnyView {
     let stage = dialog.stage;
-    let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.as_action().cloned());
+    let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
     let is_gone = Memo::new(move |_| matches!(*stage.read(), Stage::Gone(_)));
 
     let summary = move || {

@@ -1,16 +1,16 @@
 //! The form that executes a plan, or requests its approval.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::action::{Confirmation, Work};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::operation::{OperationPlan, OperationPlanBody, OperationState};
+use zooscope_protocol::operation::{OperationPlanBody, OperationState};
 
 use super::Dialog;
 use crate::components::{
     button, dynamic, focus_field_on_mount, is_reason_missing, level_mark, when,
 };
 use crate::format::Level;
-use crate::state::{ClusterState, Stage, rules_out_undo};
+use crate::state::{ClusterState, Stage};
 use crate::text;
 
 #[derive(Clone, Copy, Default)]
@@ -94,11 +94,9 @@ impl Dialog {
             return "Ask for approval".to_owned();
         }
 
-        match self.shown_plan.read().as_ref().map(|body| &body.plan) {
-            Some(OperationPlan::Action(plan)) => {
-                text::review_title(plan.action.kind()).1.to_owned()
-            }
-            Some(OperationPlan::Job(plan)) => text::bulk_button(&plan.action, plan.count),
+        match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
+            Some(Work::Transaction(work)) => text::review_title(work.action.kind()).1.to_owned(),
+            Some(Work::Batches(work)) => text::bulk_button(&work.action, work.count),
             None => String::new(),
         }
     }
@@ -243,7 +241,7 @@ fn notes(dialog: Dialog) -> AnyView {
 
     let is_final = move || {
         let plan = dialog.shown_plan.read();
-        plan.as_ref().is_some_and(|body| rules_out_undo(&body.plan))
+        plan.as_ref().is_some_and(|body| body.plan.rules_out_undo())
     };
 
     let no_undo = || {

@@ -2,12 +2,12 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{
-    AclSource, DifferentZnodes, ExcludedZnode, SurplusZnodes, Transfer,
+    AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
 use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkPlan, BulkProgress, BulkResult, BulkState, TransferPlan,
+    BulkAction, BulkOutcome, BulkProgress, BulkResult, BulkState, TransferPlan,
 };
-use zooscope_protocol::operation::{Operation, OperationPlan};
+use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{AclEntry, View};
 
 use super::{Content, Dialog};
@@ -28,9 +28,9 @@ const MAX_EXCLUDED_SHOWN: usize = 200;
 
 pub(super) fn content(dialog: Dialog) -> Content {
     let cluster = dialog.review.read_value().cluster().to_owned();
-    let plan = move || match &dialog.shown_plan.read().as_ref()?.plan {
-        OperationPlan::Job(plan) => Some(job_plan(dialog.review.read_value().cluster(), plan)),
-        OperationPlan::Action(_) => None,
+    let plan = move || {
+        let body = dialog.shown_plan.read();
+        job_plan(dialog.review.read_value().cluster(), &body.as_ref()?.plan)
     };
 
     let started = Memo::new(move |_| match &*dialog.stage.read() {
@@ -54,36 +54,38 @@ pub(super) fn content(dialog: Dialog) -> Content {
     }
 }
 
-pub(crate) fn job_plan(cluster: &str, plan: &BulkPlan) -> AnyView {
-    let unit = match plan.action {
+/// `None` for a single action.
+pub(crate) fn job_plan(cluster: &str, plan: &OperationPlan) -> Option<AnyView> {
+    let work = plan.batches()?;
+    let unit = match work.action {
         BulkAction::Delete {} | BulkAction::SetAcl { .. } | BulkAction::Restore {} => "Znodes",
         BulkAction::Import {} | BulkAction::Copy {} | BulkAction::Move {} => "Changes",
         _ => "Items",
     };
 
-    let transfer = plan.transfer.as_deref();
+    let transfer = work.transfer.as_deref();
     let znodes = match transfer {
         Some(transfer) => Some(transfer_comparison(cluster, transfer)),
         None => {
-            (!plan.selected.is_empty()).then(|| path_list("Selected", &plan.selected, plan.count))
+            (!work.selected.is_empty()).then(|| path_list("Selected", &work.selected, work.count))
         }
     };
 
-    view! {
-        <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=plan.count.to_string()>
+    let view = view! {
+        <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=work.count.to_string()>
             {transfer.map(|transfer| transfer_facts(&transfer.request))}
             <dt>{unit}</dt>
-            <dd class="num strong">{format_number(plan.count.into())}</dd>
+            <dd class="num strong">{format_number(work.count.into())}</dd>
             <dt>"Batches"</dt>
-            <dd class="num">{format_number(plan.batches.into())}</dd>
-            {new_acl(&plan.action)}
+            <dd class="num">{format_number(work.batches.into())}</dd>
+            {new_acl(&work.action)}
         </dl>
-        {(plan.refused_count > 0).then(|| skipped_items(plan))}
+        {(plan.excluded_count() > 0).then(|| skipped_items(plan))}
         {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings, &plan.notes)}
         {znodes}
-    }
-    .into_any()
+    };
+    Some(view.into_any())
 }
 
 /// An approver has not seen the editor in which the ACL was made.
@@ -143,7 +145,7 @@ fn transfer_comparison(cluster: &str, transfer: &TransferPlan) -> AnyView {
     )
 }
 
-fn skipped_items(plan: &BulkPlan) -> AnyView {
+fn skipped_items(plan: &OperationPlan) -> AnyView {
     let item = |excluded: &ExcludedZnode| {
         let path = excluded.path.to_string();
         view! {
@@ -154,12 +156,12 @@ fn skipped_items(plan: &BulkPlan) -> AnyView {
         }
     };
 
-    let shown = plan.refused.iter().take(MAX_EXCLUDED_SHOWN);
-    let more = plan.refused_count.saturating_sub(shown.len() as u32);
+    let shown = plan.excluded.iter().take(MAX_EXCLUDED_SHOWN);
+    let more = plan.excluded_count().saturating_sub(shown.len() as u32);
 
     view! {
         <details class="left-out" open=true data-testid="bulk-left-out">
-            <summary>"Skipped " <span class="num">{format_number(plan.refused_count.into())}</span></summary>
+            <summary>"Skipped " <span class="num">{format_number(plan.excluded_count().into())}</span></summary>
             <ul>{shown.map(item).collect_view()}</ul>
             {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}
         </details>

@@ -273,7 +273,7 @@ fn target_section(stage: &Stage, review: &ActionReview) -> Option<AnyView> {
         Stage::Gone(_) => None,
         other => other.plan(),
     };
-    let now = body.and_then(|body| review.current_identity(body.plan.as_action()?));
+    let now = body.and_then(|body| review.current_identity(body.plan.transaction()?));
 
     let table = identity_table(review.seen.as_ref()?, now, "When opened");
     Some(dialog_section("Target", table))
@@ -281,7 +281,7 @@ fn target_section(stage: &Stage, review: &ActionReview) -> Option<AnyView> {
 
 fn other_znodes(stage: RwSignal<Stage>, review: StoredValue<ActionReview>) -> Dynamic {
     let identities = move |body: &OperationPlanBody| {
-        let plan = body.plan.as_action()?;
+        let plan = body.plan.transaction()?;
         Some(review.read_value().other_identities(plan))
     };
 

@@ -76,7 +76,7 @@ pub(super) fn replan_on_change(
     // A job skips what has changed, so its plan stays valid.
     let is_plan_shown = move || {
         let is_action = |stage: &Stage| match stage {
-            Stage::Ready(body) | Stage::Changed(body, _) => body.plan.as_action().is_some(),
+            Stage::Ready(body) | Stage::Changed(body, _) => !body.plan.is_job(),
             _ => false,
         };
         stage.try_with_untracked(is_action) == Some(true)

@@ -3,7 +3,8 @@
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use zooscope_protocol::action::{
-    Confirmation, Effect, ExcludedZnode, ExpectedZnode, Guard, GuardCode, Prompt, Warning,
+    Confirmation, Effect, ExcludedZnode, ExpectedZnode, Guard, GuardCode, Prompt, Transaction,
+    Warning,
 };
 use zooscope_protocol::fact::{Fact as _, Statement};
 use zooscope_protocol::{Action, Plan, Step, TeamNote, ZnodePath};
@@ -107,18 +108,16 @@ impl Draft {
 
         Plan {
             digest,
-            action: action.clone(),
             scope,
-            steps,
-            guards: Statement::all(guards),
             warnings: Statement::all(warnings),
             notes,
             effects: Statement::all(effects),
             confirm,
-            identities,
             excluded,
-            data_masked: false,
-            preview: None,
+            work: Transaction {
+                guards: Statement::all(guards),
+                ..Transaction::new(action.clone(), steps, identities)
+            },
         }
     }
 }

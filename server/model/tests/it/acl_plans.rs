@@ -49,7 +49,7 @@ fn set_acl_warns_if_console_may_lose_access() {
     let acl = [anyone(31), entry("ip", "10.0.0.0/8", 1)];
     let plan = set_acl(&revision, "/app/config", &acl).unwrap();
     assert_eq!(
-        plan.steps,
+        plan.work.steps,
         [Step::SetAcl {
             path: at("/app/config"),
             acl_version: 3,
@@ -65,7 +65,7 @@ fn set_acl_warns_if_console_may_lose_access() {
         plan.effects[0].to_string(),
         "The new ACL: `world:anyone` may read; `digest:ana` may read, write, create, delete, administer."
     );
-    plan.remove_password_hashes();
+    plan.work.remove_password_hashes();
     assert!(!serde_json::to_string(&plan).unwrap().contains(HASH));
 }
 

@@ -65,7 +65,7 @@ fn dead_letter_plan_stores_origin() {
     let letter = at("/r/kazoo-2.11/lqueue-dead-letter/letter-3c962e1f-0000000000000000452");
     let entries = at("/r/kazoo-2.11/lqueue/entries");
     assert_eq!(
-        plan.steps,
+        plan.work.steps,
         [
             Step::TryLock {
                 path: at("/r/kazoo-2.11/lqueue/taken/entry-010-0000000002")
@@ -91,6 +91,7 @@ fn dead_letter_plan_stores_origin() {
     assert_eq!(move_item(&recorded, &taken, None), Err(RefusalCode::Taken));
     let steps = move_item(&recorded, &free, Some("/dead/letters"))
         .unwrap()
+        .work
         .steps
         .into_iter();
     let created: Vec<_> = steps
@@ -139,7 +140,7 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
     let plan = replay(&revision, &letter).unwrap();
     let origin = letter.path.child("origin").unwrap();
     assert_eq!(
-        plan.steps,
+        plan.work.steps,
         [
             Step::Delete {
                 path: origin.clone(),
@@ -159,6 +160,7 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
 
     let plan = try_plan(&revision, &Action::Delete(Target::from(&letter))).unwrap();
     let deleted: Vec<_> = plan
+        .work
         .deleted_znodes()
         .map(|znode| znode.path.clone())
         .collect();

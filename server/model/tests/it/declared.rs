@@ -379,7 +379,7 @@ fn unsafe_declaration_refuses_actions() {
     };
     let pinned = try_release(numbered(false), "a-0000000001").unwrap();
     assert_eq!(
-        pinned.steps,
+        pinned.work.steps,
         [
             Step::Pin {
                 path: at("/l"),
@@ -388,9 +388,12 @@ fn unsafe_declaration_refuses_actions() {
             delete.clone()
         ]
     );
-    assert_eq!(pinned.identities[0].identity.as_deref(), Some("me"));
+    assert_eq!(pinned.work.identities[0].identity.as_deref(), Some("me"));
     assert_eq!(
-        try_release(numbered(true), "a-0000000001").unwrap().steps,
+        try_release(numbered(true), "a-0000000001")
+            .unwrap()
+            .work
+            .steps,
         [delete]
     );
     assert_eq!(
@@ -435,7 +438,7 @@ fn unsafe_declaration_refuses_actions() {
     let members = r"p(?<priority>\d)-(?<sequence>\d+)(-x)?";
     let moved = try_requeue(members, "p7-0000000001").unwrap();
     assert_eq!(
-        moved.steps,
+        moved.work.steps,
         [Step::Move {
             from: at("/l/p7-0000000001"),
             prefix: at("/l/p7-")

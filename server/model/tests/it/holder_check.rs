@@ -105,7 +105,7 @@ fn one_report_does_not_refuse_release() {
         Ok(vec!["holder_unchecked".to_owned()])
     );
 
-    let release = release(&pending, &first).unwrap().action;
+    let release = release(&pending, &first).unwrap().work.action;
     assert_eq!(
         unchecked_locks(&pending, &release, Timestamp(0)),
         BTreeSet::from([at("/l")])
@@ -121,7 +121,7 @@ fn plan_warns_if_watches_are_not_reported() {
         Ok(vec!["holder_unchecked".to_owned()])
     );
 
-    let release = release(&now, &first).unwrap().action;
+    let release = release(&now, &first).unwrap().work.action;
     assert_eq!(
         unchecked_locks(&now, &release, Timestamp(0)),
         BTreeSet::new(),

@@ -28,12 +28,12 @@ fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalC
     requeue(revision, queue, index, |requeue| {
         requeue.to = QueueEnd::Head;
     })
-    .map(|plan| plan.steps.last().unwrap().clone())
+    .map(|plan| plan.work.steps.last().unwrap().clone())
 }
 
 fn prefix(plan: &Plan) -> &str {
-    let Some(Step::Move { prefix, .. }) = plan.steps.last() else {
-        panic!("{:?}", plan.steps)
+    let Some(Step::Move { prefix, .. }) = plan.work.steps.last() else {
+        panic!("{:?}", plan.work.steps)
     };
     prefix.name()
 }
@@ -90,7 +90,7 @@ fn taken_item_is_refused() {
         if item.taken_by.is_some() {
             assert_eq!(planned, Err(RefusalCode::Taken));
         } else {
-            let steps = planned.unwrap().steps;
+            let steps = planned.unwrap().work.steps;
             let Step::TryLock { path } = &steps[0] else {
                 panic!("{steps:?}")
             };
@@ -109,6 +109,7 @@ fn taken_item_is_refused() {
 
     let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1, |_| ())
         .unwrap()
+        .work
         .steps;
     assert!(
         matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks"))
@@ -127,6 +128,7 @@ fn requeue_of_holder_and_release_of_item_are_refused() {
     let queues = fixture("curator-5.7-queue");
     let action = requeue(&queues, "/r/curator-5.7/queue", 0, |_| ())
         .unwrap()
+        .work
         .action;
     let release = Action::Release(action.target().unwrap().clone());
     assert_eq!(try_plan(&queues, &release), Err(RefusalCode::NoLock));
@@ -214,12 +216,12 @@ fn requeue_to_head_uses_number_before_first_item() {
 
         let moved = with_tree(&recorded, tree);
         let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
-        let Some(Step::Rename { path, .. }) = plan.steps.last() else {
-            panic!("{file}: {:?}", plan.steps)
+        let Some(Step::Rename { path, .. }) = plan.work.steps.last() else {
+            panic!("{file}: {:?}", plan.work.steps)
         };
 
         assert_eq!(path.name(), name, "{file}");
-        assert!(codes(&plan.guards).contains(&"name_is_free"), "{file}");
+        assert!(codes(&plan.work.guards).contains(&"name_is_free"), "{file}");
         assert_eq!(codes(&plan.effects)[0], "goes_to_head");
     }
 }
@@ -229,7 +231,7 @@ fn requeue_to_head_checks_claim_of_new_name() {
     let recorded = fixture("kazoo-2.11-locking-queue");
     let queue = "/r/kazoo-2.11/lqueue";
     let plan = requeue(&recorded, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
-    let tried = plan.steps.iter().filter_map(|step| match step {
+    let tried = plan.work.steps.iter().filter_map(|step| match step {
         Step::TryLock { path } => Some(path.as_str()),
         _ => None,
     });
@@ -381,7 +383,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
         assert_eq!(
-            plan.steps,
+            plan.work.steps,
             [
                 Step::Touch {
                     path: at(claim),
@@ -398,19 +400,23 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             ],
             "{file}"
         );
-        assert!(codes(&plan.guards).contains(&"owner_gone"), "{file}");
+        assert!(codes(&plan.work.guards).contains(&"owner_gone"), "{file}");
         assert!(codes(&plan.warnings).contains(&"no_undo"), "{file}");
         assert_eq!(plan.confirm.expected, SessionId(session).last8());
-        assert_eq!(plan.identities.len(), 2, "the item and the claim: {file}");
+        assert_eq!(
+            plan.work.identities.len(),
+            2,
+            "the item and the claim: {file}"
+        );
 
         let forced = return_item(&with_connection(true), Tail, true).unwrap();
         let [
             Step::Touch { .. },
             Step::Move { from, .. },
             Step::Delete { .. },
-        ] = forced.steps.as_slice()
+        ] = forced.work.steps.as_slice()
         else {
-            panic!("{file}: {:?}", forced.steps)
+            panic!("{file}: {:?}", forced.work.steps)
         };
 
         assert_eq!(*from, item);
@@ -456,8 +462,8 @@ fn put(file: &str, queue: &str, change: fn(&mut Put)) -> Result<(String, Vec<u8>
     change(&mut put);
 
     try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
-        let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
-            panic!("{:?}", plan.steps)
+        let Some(Step::Create { prefix, data, .. }) = plan.work.steps.last() else {
+            panic!("{:?}", plan.work.steps)
         };
         (prefix.as_str().to_owned(), data.0.clone())
     })
@@ -576,14 +582,15 @@ fn batch_combines_single_plans() {
     };
 
     let plan = batch(items.iter().map(letter).collect()).unwrap();
-    assert_eq!(plan.identities.len(), 3);
+    assert_eq!(plan.work.identities.len(), 3);
     let directories = plan
+        .work
         .steps
         .iter()
         .filter(|step| matches!(step, Step::CreateDirectory { .. }))
         .count();
     assert_eq!(
-        (directories, plan.steps.len()),
+        (directories, plan.work.steps.len()),
         (1, 1 + 3 * 2),
         "the directory is created once"
     );

@@ -20,7 +20,7 @@ fn kazoo_release_pins_the_directory() {
     let plan = release(&revision, holder).unwrap();
     let parent = revision.tree.get(&lock.path).unwrap().stat().czxid;
     assert_eq!(
-        plan.steps,
+        plan.work.steps,
         [
             Step::Pin {
                 path: lock.path.clone(),
@@ -73,7 +73,7 @@ fn uuid_names_need_no_pin() {
         let holder = &first_lock(&revision).holders[0];
         let plan = release(&revision, holder).unwrap();
         assert_eq!(
-            plan.steps,
+            plan.work.steps,
             [Step::Delete {
                 path: holder.path.clone(),
                 version: holder.version
@@ -89,7 +89,7 @@ fn kazoo_lease_release_touches_first() {
     let holder = &first_lock(&revision).holders[0];
     let plan = release(&revision, holder).unwrap();
     assert!(matches!(
-        plan.steps.as_slice(),
+        plan.work.steps.as_slice(),
         [Step::Touch { .. }, Step::Delete { .. }]
     ));
 }
@@ -192,13 +192,15 @@ fn digest_ignores_effects_and_warnings() {
     assert!(tree.remove(&lock.waiters[1].path));
 
     let revision = with_tree(&revision, tree);
-    let after = plan(&revision, "demo", &before.action).unwrap();
+    let after = plan(&revision, "demo", &before.work.action).unwrap();
     assert_ne!(before.effects, after.effects);
     assert_eq!(before.digest, after.digest);
 
     assert_ne!(
         before.digest,
-        plan(&revision, "other", &before.action).unwrap().digest
+        plan(&revision, "other", &before.work.action)
+            .unwrap()
+            .digest
     );
 }
 

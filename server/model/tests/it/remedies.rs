@@ -91,7 +91,7 @@ fn only_listening_holders_are_asked_to_release() {
 
     let planned = plan(&listening, "c", &Action::Revoke(revoke.target.unwrap())).unwrap();
     assert_eq!(
-        planned.steps,
+        planned.work.steps,
         [Step::RequestRelease {
             path: holder.path.clone(),
             version: 0
@@ -101,7 +101,7 @@ fn only_listening_holders_are_asked_to_release() {
     assert_eq!(codes(&planned.effects), ["asked", "watched_for"]);
     assert_eq!(planned.confirm.expected, path.name());
     assert_eq!(
-        planned.deleted_znodes().count(),
+        planned.work.deleted_znodes().count(),
         0,
         "a request deletes nothing"
     );
@@ -342,7 +342,7 @@ fn non_holders_are_refused_with_reason() {
     let refused = |file: &str, path: &str| {
         let revision = fixture(file);
         release(&revision, path)
-            .map(|plan| plan.steps)
+            .map(|plan| plan.work.steps)
             .unwrap_err()
             .to_string()
     };
@@ -477,6 +477,7 @@ fn evict_releases_all_locks_of_session() {
     assert_eq!(planned.scope, at("/a/four"));
 
     let locks: BTreeSet<_> = planned
+        .work
         .deleted_znodes()
         .map(|znode| znode.path.parent().unwrap())
         .collect();
@@ -485,23 +486,26 @@ fn evict_releases_all_locks_of_session() {
         BTreeSet::from(["/a/one", "/a/two", "/a/three", "/a/four"].map(at))
     );
     assert_eq!(
-        planned.deleted_znodes().count(),
+        planned.work.deleted_znodes().count(),
         5,
         "two leases, and only the first contender of `three`"
     );
     assert!(
         planned
+            .work
             .identities
             .iter()
             .all(|znode| znode.session == Some(SessionId(1)))
     );
 
     let pins = planned
+        .work
         .steps
         .iter()
         .filter(|step| matches!(step, Step::Pin { .. }))
         .count();
     let touches = planned
+        .work
         .steps
         .iter()
         .filter(|step| matches!(step, Step::Touch { .. }))
@@ -509,6 +513,7 @@ fn evict_releases_all_locks_of_session() {
     assert_eq!((pins, touches), (2, 2));
 
     let first_delete = planned
+        .work
         .steps
         .iter()
         .position(|step| matches!(step, Step::Delete { .. }))
@@ -553,7 +558,7 @@ fn evict_releases_all_locks_of_session() {
     );
 
     // The session has released a lock, so the plan differs.
-    zk.delete(planned.identities[0].path.as_str());
+    zk.delete(planned.work.identities[0].path.as_str());
     let after = evict(&zk.after(&now), 1).unwrap();
     assert_ne!(after.digest, planned.digest);
 }
@@ -603,7 +608,7 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
     assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
     let planned = cure(&now, pending.path.as_str()).unwrap();
     assert_eq!(
-        planned.steps,
+        planned.work.steps,
         [Step::Delete {
             path: pending.path.clone(),
             version: 0
@@ -655,7 +660,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     assert_eq!(cures[0].target, Some(target(&now, &writer)));
     let planned = cure(&stuck, &writer).unwrap();
     assert!(
-        matches!(planned.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
+        matches!(planned.work.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
     );
     assert_eq!(codes(&planned.effects), ["reader_goes_on", "queues_again"]);
     assert_eq!(

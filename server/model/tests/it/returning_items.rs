@@ -188,9 +188,9 @@ fn repeatedly_returned_entry_is_reported() {
 
     let plan = try_plan_following(&now, &actions[0]).unwrap();
     assert!(
-        matches!(&plan.steps[0], Step::TryLock { path } if *path == at(claim)),
+        matches!(&plan.work.steps[0], Step::TryLock { path } if *path == at(claim)),
         "{:?}",
-        plan.steps
+        plan.work.steps
     );
     assert_eq!(
         try_plan(&now, &actions[0]),
@@ -244,12 +244,13 @@ fn action_follows_item_to_current_znode() {
             now.digest, before.digest,
             "the reviewed plan is still valid"
         );
-        assert_eq!(now.identities[0].target(), queue.target());
+        assert_eq!(now.work.identities[0].target(), queue.target());
         assert!(
-            now.deleted_znodes()
+            now.work
+                .deleted_znodes()
                 .any(|znode| znode.path == at(&queue.path()))
         );
-        assert!(now.follows_item_data());
+        assert!(now.work.follows_item_data());
     }
 
     let other = Action::Requeue(Requeue {

@@ -226,7 +226,7 @@ fn declared_single_znode_can_be_released() {
     );
 
     let release = Action::Release(Target::from(&lock.holders[0]));
-    let steps = try_plan(&revision, &release).unwrap().steps;
+    let steps = try_plan(&revision, &release).unwrap().work.steps;
     assert!(matches!(
         steps[..],
         [Step::Touch { .. }, Step::Delete { .. }]

@@ -68,9 +68,9 @@ fn set_data_checks_version_and_content() {
             size: 11,
             ..
         },
-    ] = &*plan.steps
+    ] = &*plan.work.steps
     else {
-        panic!("{:?}", plan.steps)
+        panic!("{:?}", plan.work.steps)
     };
 
     assert_eq!(path, &at("/app/config"));
@@ -232,7 +232,7 @@ fn create_adds_missing_parents() {
     let plan = create(&revision, "/app/a/b", CreateMode::Persistent).unwrap();
     let acl_of = at("/app");
     assert_eq!(
-        plan.steps,
+        plan.work.steps,
         [
             Step::CreateDirectory {
                 path: at("/app/a"),
@@ -249,6 +249,7 @@ fn create_adds_missing_parents() {
     assert_eq!(
         create(&revision, "/app/config/x", CreateMode::Container)
             .unwrap()
+            .work
             .steps
             .len(),
         1
@@ -294,10 +295,13 @@ fn subtree_is_deleted_deepest_first() {
     );
 
     let plan = delete_tree(&revision, "/app/config").unwrap();
-    let deleted: Vec<_> = plan.steps.iter().filter_map(Step::deletes).collect();
+    let deleted: Vec<_> = plan.work.steps.iter().filter_map(Step::deletes).collect();
     assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
     assert_eq!(
-        (plan.identities[0].path.as_str(), &*plan.confirm.expected),
+        (
+            plan.work.identities[0].path.as_str(),
+            &*plan.confirm.expected
+        ),
         ("/app/config", "config")
     );
 
@@ -358,7 +362,10 @@ fn large_subtree_needs_a_bulk_job() {
     }
 
     let revision = tree.revision();
-    assert_eq!(delete_tree(&revision, "/many").unwrap().steps.len(), 1_000);
+    assert_eq!(
+        delete_tree(&revision, "/many").unwrap().work.steps.len(),
+        1_000
+    );
     tree.dir("/many/more");
 
     let larger = tree.after(&revision);

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Action, CreateMode, Refusal, Target};
+use crate::bulk::{Batches, BulkPlan};
 use crate::compare::ShownData;
 use crate::fact::Statement;
 use crate::{AclEntry, Bytes, SessionId, TeamNote, Timestamp, ZnodePath, Zxid};
@@ -23,20 +24,19 @@ pub use warning::{
     Protection, RecipeDirectory, SubtreeChange, Warning, WarningCode,
 };
 
-/// The steps and effects of an action. They depend only on the action and the state of the cluster.
+/// What an action or a job will do, as its reviewer reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Plan {
-    /// SHA-256 of the cluster, the action, the steps, the facts of the guards and a secret of the server, in hexadecimal. Warnings
-    /// and effects are left out, so that one more waiter does not invalidate the plan.
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "PlanOf{W}")
+)]
+pub struct OperationPlan<W = Work> {
+    /// SHA-256 of the cluster, the action, all that it writes, the facts of the guards and a secret of the server, in hexadecimal.
+    /// Warnings and effects are left out, so that one more waiter does not invalidate the plan.
     pub digest: String,
-    pub action: Action,
-    /// The affected lock or queue, or the first of several.
+    /// The affected lock or queue, or the first of several. For a job, the closest common ancestor of its znodes.
     pub scope: ZnodePath,
-    /// The operations of the transaction, in order.
-    pub steps: Vec<Step>,
-    /// Preconditions. Each is checked again right before the execution.
-    pub guards: Vec<Statement<Guard>>,
     pub warnings: Vec<Statement<Warning>>,
     /// The notes and runbooks that are declared for its znodes.
     #[serde(default)]
@@ -45,11 +45,38 @@ pub struct Plan {
     pub effects: Vec<Statement<Effect>>,
     /// The text that the operator types to confirm.
     pub confirm: Confirmation,
-    /// The znodes that must exist, starting with the target. Each is read again right before the execution.
-    pub identities: Vec<ExpectedZnode>,
-    /// Requested znodes that the plan skips.
+    /// Requested znodes that the plan skips. A job lists the first thousand.
     #[serde(default)]
     pub excluded: Vec<ExcludedZnode>,
+    #[serde(flatten)]
+    pub work: W,
+}
+
+/// The plan of a single action. It depends only on the action and the state of the cluster.
+pub type Plan = OperationPlan<Transaction>;
+
+/// How a plan is executed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub enum Work {
+    /// It is refused if its plan changes.
+    Transaction(Transaction),
+    /// A job skips the znodes that change.
+    Batches(Batches),
+}
+
+/// The steps of a single action. They succeed or fail together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Transaction {
+    pub action: Action,
+    /// ZooKeeper's operations, in order.
+    pub steps: Vec<Step>,
+    /// Preconditions. Each is checked again right before the execution.
+    pub guards: Vec<Statement<Guard>>,
+    /// The znodes that must exist, starting with the target. Each is read again right before the execution.
+    pub identities: Vec<ExpectedZnode>,
     /// Whether new data is masked for the reader. It is then empty in the action and in the steps, and so is its hash.
     #[serde(default)]
     pub data_masked: bool,
@@ -205,7 +232,119 @@ pub struct ExpectedZnode {
     pub identity: Option<String>,
 }
 
+impl<W> OperationPlan<W> {
+    /// Whether it warns that it cannot be undone. Plans of actions that never have an undo, such as a release, may not.
+    pub fn rules_out_undo(&self) -> bool {
+        let mut warnings = self.warnings.iter();
+        warnings.any(|warning| warning.code() == WarningCode::NoUndo)
+    }
+
+    fn map_work<V>(self, convert: impl FnOnce(W) -> V) -> OperationPlan<V> {
+        OperationPlan {
+            digest: self.digest,
+            scope: self.scope,
+            warnings: self.warnings,
+            notes: self.notes,
+            effects: self.effects,
+            confirm: self.confirm,
+            excluded: self.excluded,
+            work: convert(self.work),
+        }
+    }
+}
+
+impl OperationPlan {
+    /// `None` for a job.
+    pub fn transaction(&self) -> Option<&Transaction> {
+        match &self.work {
+            Work::Transaction(transaction) => Some(transaction),
+            Work::Batches(_) => None,
+        }
+    }
+
+    /// `None` for a single action.
+    pub fn batches(&self) -> Option<&Batches> {
+        match &self.work {
+            Work::Transaction(_) => None,
+            Work::Batches(batches) => Some(batches),
+        }
+    }
+
+    pub fn is_job(&self) -> bool {
+        self.batches().is_some()
+    }
+
+    /// A copy with the type of a single action. `None` for a job.
+    pub fn to_action(&self) -> Option<Plan> {
+        let transaction = self.transaction()?.clone();
+        Some(self.clone().map_work(|_| transaction))
+    }
+
+    /// Includes the znodes that `excluded` does not list.
+    pub fn excluded_count(&self) -> u32 {
+        let listed = u32::try_from(self.excluded.len()).unwrap_or(u32::MAX);
+        self.batches().map_or(listed, |job| job.excluded_count)
+    }
+
+    /// Whether a confirmation must be typed even if no rule requires it.
+    pub fn always_needs_confirmation(&self) -> bool {
+        let action = self.transaction().map(|work| &work.action);
+        !action.is_some_and(Action::loses_no_data) || self.rules_out_undo()
+    }
+}
+
+impl From<Plan> for OperationPlan {
+    fn from(plan: Plan) -> Self {
+        plan.map_work(Work::Transaction)
+    }
+}
+
+impl From<BulkPlan> for OperationPlan {
+    fn from(plan: BulkPlan) -> Self {
+        plan.map_work(Work::Batches)
+    }
+}
+
 impl Plan {
+    /// The plan of a batch, or one from the audit log. It has no sentences, and no person confirms it.
+    pub fn unreviewed(digest: String, scope: ZnodePath, work: Transaction) -> Self {
+        Self {
+            digest,
+            scope,
+            warnings: Vec::new(),
+            notes: Vec::new(),
+            effects: Vec::new(),
+            confirm: Confirmation::by_count(Prompt::ZnodeCount, work.steps.len()),
+            excluded: Vec::new(),
+            work,
+        }
+    }
+
+    /// Whether a confirmation must be typed even if no rule requires it.
+    pub fn always_needs_confirmation(&self) -> bool {
+        !self.work.action.loses_no_data() || self.rules_out_undo()
+    }
+}
+
+impl Action {
+    fn loses_no_data(&self) -> bool {
+        matches!(self, Self::Requeue(_) | Self::Create(_) | Self::SetData(_))
+    }
+}
+
+impl Transaction {
+    /// Without guards and without a preview.
+    pub fn new(action: Action, steps: Vec<Step>, identities: Vec<ExpectedZnode>) -> Self {
+        Self {
+            action,
+            steps,
+            guards: Vec::new(),
+            identities,
+            data_masked: false,
+            preview: None,
+        }
+    }
+
     /// The znodes that will be deleted.
     pub fn deleted_znodes(&self) -> impl Iterator<Item = &ExpectedZnode> {
         let deleted: BTreeSet<&ZnodePath> = self.steps.iter().filter_map(Step::deletes).collect();
@@ -240,17 +379,6 @@ impl Plan {
                 data.0.truncate(length);
             }
         }
-    }
-
-    /// Whether a confirmation must be typed even if no rule requires it. Actions that lose no data are exempt.
-    pub fn always_needs_confirmation(&self) -> bool {
-        let is_exempt = matches!(
-            self.action,
-            Action::Requeue(_) | Action::Create(_) | Action::SetData(_)
-        );
-
-        let mut warnings = self.warnings.iter();
-        !is_exempt || warnings.any(|warning| warning.code() == WarningCode::NoUndo)
     }
 }
 

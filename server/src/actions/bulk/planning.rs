@@ -8,8 +8,8 @@ use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
 };
 use zooscope_protocol::bulk::{
-    BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
-    Selection,
+    Batches, BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob,
+    SelectedTree, Selection,
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
@@ -120,7 +120,7 @@ impl ActionContext {
                     affected_paths.extend(permission::affected_paths(&plan));
                     requirements.merge(&required);
                     scope = Some(common_ancestor(scope, &plan.scope));
-                    steps.extend(plan.steps);
+                    steps.extend(plan.work.steps);
                     merge_warnings(&mut warnings, plan.warnings);
                     items.push(BulkItem {
                         action,
@@ -171,18 +171,20 @@ impl ActionContext {
         let salt = self.digest_salt();
         let plan = BulkPlan {
             digest: plan_digest((&salt, &self.principal.subject), &draft.action, &items),
-            batches,
-            effects: Statement::all(draft.effects),
-            action: draft.action,
             scope: draft.scope,
-            count: to_u32(items.len()),
-            selected: first_paths(&items),
-            refused_count: to_u32(draft.refused.len()),
-            refused: draft.refused,
             warnings: draft.warnings,
             notes: draft.notes,
+            effects: Statement::all(draft.effects),
             confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
-            transfer: None,
+            work: Batches {
+                action: draft.action,
+                count: to_u32(items.len()),
+                batches,
+                selected: first_paths(&items),
+                excluded_count: to_u32(draft.refused.len()),
+                transfer: None,
+            },
+            excluded: draft.refused,
         };
 
         let need = Need {

@@ -232,7 +232,7 @@ impl BulkRun {
 
     /// An undo is planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
-        if self.job.plan.action != (BulkAction::Delete {}) {
+        if self.job.plan.work.action != (BulkAction::Delete {}) {
             return;
         }
 
@@ -304,7 +304,7 @@ impl BulkRun {
 
     /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
     async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
-        let touches = plan.steps.iter().filter_map(|step| match step {
+        let touches = plan.work.steps.iter().filter_map(|step| match step {
             Step::Touch { path, version } => Some((path, *version)),
             _ => None,
         });
@@ -499,7 +499,7 @@ fn result(
 
 /// The planned znodes that have changed, with the refusals that this causes.
 async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
-    let znodes = plans.iter().flat_map(|plan| &plan.identities);
+    let znodes = plans.iter().flat_map(|plan| &plan.work.identities);
     let checks = znodes.map(|znode| async move {
         // Errors are ignored, because the execution checks the znode again.
         let stat = session.stat(&znode.path).await.ok()?;

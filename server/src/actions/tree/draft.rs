@@ -6,8 +6,10 @@ use sha2::{Digest as _, Sha256};
 use zooscope_cluster::zookeeper::RequestLimit;
 use zooscope_model::ClusterState;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::action::{Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Warning};
-use zooscope_protocol::bulk::{BulkAction, BulkPlan};
+use zooscope_protocol::action::{
+    Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Transaction, Warning,
+};
+use zooscope_protocol::bulk::{Batches, BulkAction, BulkPlan};
 use zooscope_protocol::fact::{Fact as _, Statement, Verbatim};
 use zooscope_protocol::{Action, Permission, Plan, Refusal, ZnodePath};
 
@@ -140,21 +142,12 @@ impl TreeJob {
 impl Part {
     /// The plan of one batch. Only the audit log gets it, so it has no sentences.
     pub(super) fn plan(&self, digest: String, steps: &mut Steps) -> Plan {
-        Plan {
-            digest,
-            action: self.action.clone(),
-            scope: self.scope.clone(),
-            confirm: Confirmation::by_count(Prompt::ZnodeCount, steps.steps.len()),
-            steps: std::mem::take(&mut steps.steps),
-            identities: std::mem::take(&mut steps.identities),
-            guards: Vec::new(),
-            warnings: Vec::new(),
-            notes: Vec::new(),
-            effects: Vec::new(),
-            excluded: Vec::new(),
-            data_masked: false,
-            preview: None,
-        }
+        let work = Transaction::new(
+            self.action.clone(),
+            std::mem::take(&mut steps.steps),
+            std::mem::take(&mut steps.identities),
+        );
+        Plan::unreviewed(digest, self.scope.clone(), work)
     }
 }
 
@@ -261,18 +254,20 @@ impl ActionContext {
 
         let plan = BulkPlan {
             digest: draft.job.digest(&salt),
-            action: draft.action,
             scope: draft.scope,
-            count: to_u32(count),
-            batches: transactions,
-            selected: selected.cloned().collect(),
-            refused_count: to_u32(draft.refused.len()),
-            refused: draft.refused,
             warnings: Statement::all(draft.warnings),
             notes,
             effects: Statement::all(draft.effects),
             confirm,
-            transfer: None,
+            work: Batches {
+                action: draft.action,
+                count: to_u32(count),
+                batches: transactions,
+                selected: selected.cloned().collect(),
+                excluded_count: to_u32(draft.refused.len()),
+                transfer: None,
+            },
+            excluded: draft.refused,
         };
 
         Ok(BulkJob::new(

@@ -5,9 +5,7 @@ use std::collections::HashMap;
 
 use zooscope_cluster::zookeeper::Error;
 use zooscope_model::{ClusterState, Revision};
-use zooscope_protocol::action::{
-    Effect, EffectCode, IrreversibleChange, SavedContent, Warning, WarningCode,
-};
+use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::{FactPath, Statement};
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
 use zooscope_system::secret::sha256_hex;
@@ -45,11 +43,10 @@ impl ActionContext {
         revision: &Revision,
         plan: &mut Plan,
     ) -> Result<(), Refusal> {
-        let is_irreversible = |warning: &Statement<Warning>| warning.code() == WarningCode::NoUndo;
-        let Some(saved) = saved_content(&plan.action) else {
+        let Some(saved) = saved_content(&plan.work.action) else {
             return Ok(());
         };
-        if plan.warnings.iter().any(is_irreversible) {
+        if plan.rules_out_undo() {
             return Ok(());
         }
 
@@ -59,12 +56,14 @@ impl ActionContext {
             .any(|effect| effect.code() == EffectCode::IsGone);
         let saved = if is_item { SavedContent::Item } else { saved };
 
-        let (warnings, effects) = self.promise_steps(revision, &plan.steps, saved).await?;
+        let (warnings, effects) = self
+            .promise_steps(revision, &plan.work.steps, saved)
+            .await?;
         plan.effects.extend(Statement::all(effects));
         plan.warnings.splice(0..0, Statement::all(warnings));
 
         // A review or an approval with the promise does not cover an execution without it.
-        if plan.warnings.iter().any(is_irreversible) {
+        if plan.rules_out_undo() {
             plan.digest = without_undo(&plan.digest);
         }
         Ok(())

@@ -95,7 +95,7 @@ impl ActionContext {
         let draft = planner.finish(action).await?;
 
         let mut job = self.finish_tree_job(draft)?;
-        job.plan.transfer = Some(Box::new(TransferPlan {
+        job.plan.work.transfer = Some(Box::new(TransferPlan {
             request: request.clone(),
             comparison: compared.page(0, MAX_SELECTED_LISTED),
         }));

@@ -198,7 +198,7 @@ impl ActionContext {
         let lines = action.map(|action| action.lines);
         let plan = lines.iter().flatten().find_map(recorded_plan);
 
-        Ok(match plan.map(|plan| plan.action) {
+        Ok(match plan.map(|plan| plan.work.action) {
             Some(Action::Move(transfer)) => Some(transfer),
             _ => None,
         })
@@ -276,7 +276,7 @@ impl ActionContext {
             let lines = audit.action(&audit_id).await?.map(|action| action.lines);
             let plan = lines.iter().flatten().find_map(recorded_plan);
 
-            match plan.as_ref().and_then(|plan| plan.steps.last()) {
+            match plan.as_ref().and_then(|plan| plan.work.steps.last()) {
                 Some(Step::SetAcl { .. }) => replaced_acls = true,
                 Some(Step::SetData { .. }) => {}
                 _ => {
@@ -382,7 +382,7 @@ impl ActionContext {
                     None => None,
                 };
 
-                plan.preview = current.map(|(data, _)| {
+                plan.work.preview = current.map(|(data, _)| {
                     let before = Some(ShownData::whole(data.as_deref()));
                     let after = restored;
                     Box::new(Preview {
@@ -396,7 +396,7 @@ impl ActionContext {
             }
             ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => {
                 let after = restored.filter(|_| is_alone);
-                plan.preview = after.map(|after| {
+                plan.work.preview = after.map(|after| {
                     Box::new(Preview {
                         path,
                         before: None,
@@ -408,7 +408,7 @@ impl ActionContext {
             ChangeKind::SetData { .. } | ChangeKind::Delete { .. } => Guard::SameSubtree,
         };
 
-        plan.guards = vec![guard.into()];
+        plan.work.guards = vec![guard.into()];
         plan.effects = Statement::all(effects);
         Ok((plan, steps.payloads))
     }
@@ -752,7 +752,7 @@ fn scopes(saved: &[SavedTransaction]) -> BTreeMap<String, ZnodePath> {
 }
 
 fn written_paths(plan: Option<Plan>) -> impl Iterator<Item = ZnodePath> {
-    let steps = plan.into_iter().flat_map(|plan| plan.steps);
+    let steps = plan.into_iter().flat_map(|plan| plan.work.steps);
     steps.filter_map(|step| match step {
         Step::Recreate { path, .. }
         | Step::SetData { path, .. }

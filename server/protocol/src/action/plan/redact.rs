@@ -1,25 +1,41 @@
 //! Removes hidden paths and masked data from plans.
 
-use super::{ExcludedZnode, ExpectedZnode, Plan, Step};
-use crate::bulk::BulkPlan;
+use super::{ExcludedZnode, ExpectedZnode, OperationPlan, Step, Transaction};
+use crate::bulk::{Batches, TransferPlan};
 use crate::redact::{Reader, Redact};
 
-/// The paths of the action, the steps and the identities stay. Only a reader who can see them all may get the plan.
-impl Redact for Plan {
+// The patterns name every field, so that a new one is not forgotten.
+
+impl<W: Redact> Redact for OperationPlan<W> {
     fn redact(&mut self, reader: &dyn Reader) {
-        // The pattern names every field, so that a new one is not forgotten.
         let Self {
             digest: _,
-            action,
             scope: _,
-            steps,
-            guards,
             warnings,
             notes: _,
             effects,
             confirm: _,
-            identities,
             excluded,
+            work,
+        } = self;
+
+        work.redact(reader);
+        warnings.redact(reader);
+        effects.redact(reader);
+        redact_excluded(excluded, reader);
+        #[cfg(feature = "facts")]
+        recount_excluded(warnings, excluded);
+    }
+}
+
+/// The paths of the action, the steps and the identities stay. Only a reader who can see them all may get the plan.
+impl Redact for Transaction {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let Self {
+            action,
+            steps,
+            guards,
+            identities,
             data_masked,
             preview,
         } = self;
@@ -35,21 +51,37 @@ impl Redact for Plan {
         preview.take_if(|preview| *data_masked || !reader.can_see_data(&preview.path));
 
         guards.redact(reader);
-        warnings.redact(reader);
-        effects.redact(reader);
         identities.redact(reader);
-        redact_excluded(excluded, reader);
-        #[cfg(feature = "facts")]
-        recount_excluded(warnings, excluded);
     }
 }
 
-impl Redact for BulkPlan {
+/// Only a reader who can see all changed znodes may get the plan, so their number stays. The caller counts the excluded ones.
+impl Redact for Batches {
     fn redact(&mut self, reader: &dyn Reader) {
-        self.selected.retain(|path| reader.can_see(path));
-        self.warnings.redact(reader);
-        self.effects.redact(reader);
-        redact_excluded(&mut self.refused, reader);
+        let Self {
+            action: _,
+            count: _,
+            batches: _,
+            selected,
+            excluded_count: _,
+            transfer,
+        } = self;
+
+        selected.retain(|path| reader.can_see(path));
+        if let Some(transfer) = transfer {
+            transfer.redact(reader);
+        }
+    }
+}
+
+impl Redact for TransferPlan {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let Self {
+            request: _,
+            comparison,
+        } = self;
+
+        comparison.items.retain(|item| reader.can_see(&item.path));
     }
 }
 
@@ -68,7 +100,6 @@ fn redact_excluded(excluded: &mut Vec<ExcludedZnode>, reader: &dyn Reader) {
 
 /// Returns whether the step writes masked data.
 fn remove_masked_data(step: &mut Step, reader: &dyn Reader) -> bool {
-    // The patterns name every field, so that a new one is not forgotten.
     match step {
         Step::Create {
             prefix,
