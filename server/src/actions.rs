@@ -8,11 +8,12 @@
 
 mod acl;
 mod approvals;
-mod bulk;
 mod commit_marker;
 mod digest_key;
 mod executor;
 mod failpoint;
+mod items;
+mod job;
 mod operation;
 mod planner;
 mod preview;

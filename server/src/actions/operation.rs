@@ -9,7 +9,7 @@ use zooscope_protocol::api::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 use zooscope_system::secret::random_id;
 
-use super::bulk::{BulkJob, JobResults};
+use super::job::{BulkJob, JobResults};
 use super::state::State;
 use crate::access::{Need, Permission, Principal, permission};
 use crate::clock;

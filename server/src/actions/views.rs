@@ -9,7 +9,7 @@ use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::bulk::BulkProgress;
 use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
 
-use super::bulk::ResultSelection;
+use super::job::ResultSelection;
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
 use super::{ActionContext, Actions};
@@ -239,7 +239,7 @@ mod tests {
 
     use super::*;
     use crate::access::tests::principal;
-    use crate::actions::bulk::tests::{hiding, job};
+    use crate::actions::job::tests::{hiding, job};
     use crate::actions::state::{DecidedRequest, Decision, Request, Run};
 
     #[test]

@@ -5,7 +5,7 @@ use zooscope_protocol::{Plan, RefusalCode, RevisionId, Role};
 
 use super::*;
 use crate::access::tests::principal;
-use crate::actions::bulk::tests::job;
+use crate::actions::job::tests::job;
 use crate::actions::state::{Decision, Verdict};
 
 const ANN: Caller<'static> = Caller {

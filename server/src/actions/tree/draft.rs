@@ -18,8 +18,8 @@ use super::change::{Change, ChangeKind, Data, Steps, batches, hash_part};
 use super::counters::Counters;
 use crate::access::Need;
 use crate::actions::ActionContext;
-use crate::actions::bulk::{BulkJob, MAX_SELECTED_LISTED, Work, to_u32};
 use crate::actions::commit_marker::parent_effect;
+use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, to_u32};
 
 /// The changes of a job, in the order of their execution.
 #[derive(Debug, Default)]
@@ -272,7 +272,7 @@ impl ActionContext {
 
         Ok(BulkJob::new(
             plan,
-            Work::Tree(draft.job),
+            JobWork::Tree(draft.job),
             needs,
             requirements,
         ))

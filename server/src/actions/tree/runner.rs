@@ -15,8 +15,8 @@ use super::TreeJob;
 use super::change::{Change, ChangeKind, Data, MovedTo, Steps, batches};
 use super::draft::Part;
 use crate::actions::ActionContext;
-use crate::actions::bulk::{BulkRun, RunState};
 use crate::actions::executor::open_session;
+use crate::actions::job::{BulkRun, RunState};
 use crate::actions::transaction::{COUNTER_CHILD, Failure, read_in_chunks, request_refusal};
 
 /// How long a job waits for the mirror to show its next change. It waits again while the mirror is busy.

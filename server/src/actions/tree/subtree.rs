@@ -13,7 +13,7 @@ use super::preflight::Preflight;
 use super::promise::{Promise, check_undo, is_within_limit};
 use super::{Acl, Saving};
 use crate::actions::ActionContext;
-use crate::actions::bulk::{BulkJob, to_u32};
+use crate::actions::job::{BulkJob, to_u32};
 use crate::actions::transaction::request_refusal;
 
 impl ActionContext {

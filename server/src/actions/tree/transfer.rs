@@ -25,7 +25,7 @@ use super::{Acl, Saving};
 use crate::access::Need;
 use crate::access::policy::Exposure;
 use crate::actions::acl::is_complete;
-use crate::actions::bulk::{BulkJob, MAX_SELECTED_LISTED, to_u32};
+use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, to_u32};
 use crate::actions::{ActionContext, check_live};
 use crate::app::ClusterContext;
 use crate::compare::{Compared, compare};

@@ -26,7 +26,7 @@ use super::draft::{Part, TreeDraft};
 use super::preflight::Preflight;
 use super::{Payloads, acl_hash, data_hash};
 use crate::access::Need;
-use crate::actions::bulk::{BulkJob, common_ancestor, to_u32};
+use crate::actions::job::{BulkJob, common_ancestor, to_u32};
 use crate::actions::transaction::{read_in_chunks, request_refusal};
 use crate::actions::{ActionContext, check_live};
 use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};

@@ -1,63 +1,26 @@
-//! Runs a bulk job batch by batch. Items that have changed are skipped. The job stops if too much fails.
+//! Runs a job on items batch by batch. Items that have changed are skipped. The job stops if too much fails.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan};
 use zooscope_protocol::action::Batch;
-use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::api::{AuditDetail, ExecuteRequest};
-use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, StopReason};
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::bulk::{BulkAction, StopReason};
+use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
+use super::BulkItem;
 use super::planning::next_batch;
-use super::{BulkItem, BulkJob, Work};
-use crate::access::{Permit, permission};
-use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
-use crate::actions::failpoint::reach;
-use crate::actions::state::Report;
-use crate::actions::store::Attempt;
+use crate::actions::job::{BulkRun, RunState};
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
-use crate::actions::{ActionContext, approval_detail};
-use crate::clock;
 
-/// A single unknown outcome stops the job too.
-const MAX_CONSECUTIVE_FAILURES: u32 = 3;
-/// How long the job waits for the cluster to be live again.
-const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the job waits for the mirror to show that items are deleted.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
-
-pub(in crate::actions) struct BulkRun {
-    pub(in crate::actions) context: ActionContext,
-    pub(in crate::actions) job: Arc<BulkJob>,
-    pub(in crate::actions) attempt: Attempt,
-    pub(super) request: ExecuteRequest,
-    /// They cover the whole job. Each transaction uses a part of one.
-    pub(super) permits: Vec<Permit>,
-    /// The policy's change count when they were given.
-    pub(super) policy_version: u64,
-}
-
-#[derive(Default)]
-pub(in crate::actions) struct RunState {
-    pub(in crate::actions) consecutive_failures: u32,
-    /// The number of transactions so far.
-    attempts: u32,
-    /// For items, halved after each transaction that was refused because of one item, and doubled after each success. In large
-    /// batches, one item that a consumer takes delays all others.
-    batch_limit: usize,
-    /// The policy's change count when the job was last checked against it.
-    checked_policy: u64,
-}
 
 /// What follows a transaction.
 enum Next {
@@ -67,23 +30,9 @@ enum Next {
 }
 
 impl BulkRun {
-    pub(super) async fn run(self) {
-        let result = match &self.job.work {
-            Work::Items(items) => self.run_items(items).await,
-            Work::Tree(tree) => self.run_tree(tree).await,
-        };
-        let stop_reason = result.err();
-
-        let ended = clock::now();
-        self.attempt.finish(Report::Job { ended, stop_reason });
-    }
-
-    async fn run_items(&self, items: &[BulkItem]) -> Result<(), StopReason> {
+    pub(in crate::actions) async fn run_items(&self, items: &[BulkItem]) -> Result<(), StopReason> {
         let mut queue: VecDeque<&BulkItem> = items.iter().collect();
-        let mut state = RunState {
-            batch_limit: Batch::MAX_ACTIONS,
-            ..RunState::default()
-        };
+        let mut state = RunState::new(Batch::MAX_ACTIONS);
 
         while let Some(first) = queue.front() {
             self.check_running()?;
@@ -107,32 +56,6 @@ impl BulkRun {
         }
 
         Ok(())
-    }
-
-    /// Fails if a user has stopped the job, or if the server stops.
-    pub(in crate::actions) fn check_running(&self) -> Result<(), StopReason> {
-        if self.attempt.is_stopping() {
-            return Err(StopReason::StoppedByUser);
-        }
-        if self.context.app.stop.is_cancelled() {
-            return Err(StopReason::ConsoleStopped);
-        }
-
-        Ok(())
-    }
-
-    pub(in crate::actions) async fn wait_until_live(
-        &self,
-        mirror: &Mirror,
-    ) -> Result<Arc<Revision>, StopReason> {
-        let is_live = |revision: &Revision| revision.info.status.allows_actions();
-        let waiting = mirror.wait_for(LIVE_TIMEOUT, is_live);
-
-        let revision = self.context.app.stop.run_until_cancelled(waiting).await;
-        let revision = revision.ok_or(StopReason::ConsoleStopped)?;
-        is_live(&revision)
-            .then_some(revision)
-            .ok_or(StopReason::NotLive)
     }
 
     /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later.
@@ -241,65 +164,9 @@ impl BulkRun {
         self.context.app.stop.run_until_cancelled(waiting).await;
     }
 
-    /// Records a refusal that the next batches would get too.
-    pub(in crate::actions) fn give_up<'a>(
-        &self,
-        paths: impl Iterator<Item = &'a ZnodePath>,
-        refusal: Refusal,
-    ) -> StopReason {
-        paths.for_each(|path| self.add_refused(path, None, &refusal));
-        StopReason::Refused { refusal }
-    }
-
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
         let action = Action::Batch(Batch { actions });
         plan(revision, &self.context.digest_salt(), &action)
-    }
-
-    /// Prepares a transaction in the cluster of `context`. Fails if actions were frozen since the job started, or if the role of the
-    /// user or the policy no longer allows the job.
-    pub(in crate::actions) async fn authorized(
-        &self,
-        context: &ActionContext,
-        plan: Plan,
-        state: &mut RunState,
-    ) -> Result<Execution, Refusal> {
-        let ActionContext { app, principal, .. } = context;
-        let cluster = context.name();
-        context.check_role()?;
-
-        for need in &self.job.needs {
-            app.authorizer
-                .check_anywhere(principal, &need.permissions, &need.cluster)?;
-        }
-
-        let policy_version = app.authorizer.change_count();
-        if policy_version > self.policy_version.max(state.checked_policy) {
-            app.authorizer.check_all(principal, &self.job.needs)?;
-            state.checked_policy = policy_version;
-        }
-        app.authorizer.check_unmasking(principal, &plan, cluster)?;
-
-        let permit = self.permits.iter().find(|permit| permit.is_for(cluster));
-        let permit = permit.ok_or(ExecutionRefusal::PermitForOtherPaths)?;
-        let paths = permission::affected_paths(&plan);
-        let permit = match permit.subset(cluster, &paths) {
-            Some(permit) => permit,
-            None => app.authorizer.transfer_permit(principal, permit, paths)?,
-        };
-
-        state.attempts += 1;
-        reach("batch").await;
-
-        let key = format!("{}/{}", self.request.idempotency_key, state.attempts);
-        let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
-        let audit_id = operation_id(cluster, &digests, &key);
-        let mut execution = Execution::new(context, plan, permit, &self.request, &audit_id);
-
-        execution.entry.job = Some(self.job.plan.digest.clone());
-        execution.entry.detail = approval_detail(&self.attempt);
-        execution.entry.path = Some(execution.plan.scope.to_string());
-        Ok(execution)
     }
 
     /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
@@ -382,119 +249,10 @@ impl BulkRun {
             .for_each(|path| self.add_refused(path, audit_id, refusal));
         state.count_failure(refusal)
     }
-
-    fn add_result(&self, result: BulkResult) {
-        self.attempt.operation.results.add(result);
-    }
-
-    pub(in crate::actions) fn add_committed<'a>(
-        &self,
-        paths: impl Iterator<Item = &'a ZnodePath>,
-        audit_id: &str,
-        commit: &Commit,
-    ) {
-        let skipped: HashMap<_, _> = commit
-            .skipped
-            .iter()
-            .map(|(path, why)| (path, why))
-            .collect();
-        let moved = commit.created.iter().filter(|(old, new)| old != new);
-        let moved: HashMap<_, _> = moved.map(|(old, new)| (old, new)).collect();
-
-        for path in paths {
-            if let Some(refusal) = skipped.get(path) {
-                self.add_refused(path, Some(audit_id), refusal);
-                continue;
-            }
-
-            let created = moved.get(path).map(|&new| new.clone());
-            let result = result(
-                path,
-                BulkOutcome::Done,
-                commit.warning.clone(),
-                Some(audit_id),
-            );
-            self.add_result(BulkResult { created, ..result });
-        }
-    }
-
-    pub(in crate::actions) fn add_unknown<'a>(
-        &self,
-        paths: impl Iterator<Item = &'a ZnodePath>,
-        audit_id: &str,
-        failure: &Failure,
-    ) -> StopReason {
-        let detail = match failure {
-            Failure::Undecidable => AuditDetail::OutcomeUnknowable,
-            _ => AuditDetail::OutcomePending,
-        };
-
-        for path in paths {
-            let detail = Some(detail.clone());
-            self.add_result(result(path, BulkOutcome::Unknown, detail, Some(audit_id)));
-        }
-        StopReason::OutcomeUnknown
-    }
-
-    pub(in crate::actions) fn add_refused(
-        &self,
-        path: &ZnodePath,
-        audit_id: Option<&str>,
-        refusal: &Refusal,
-    ) {
-        let detail = AuditDetail::Refused {
-            refusal: refusal.clone(),
-        };
-        let result = result(path, refused_outcome(refusal.code), Some(detail), audit_id);
-
-        self.add_result(BulkResult {
-            code: Some(refusal.code),
-            ..result
-        });
-    }
-}
-
-impl RunState {
-    /// Fails after too many failures in a row. A znode that has changed does not count.
-    pub(in crate::actions) fn count_failure(
-        &mut self,
-        refusal: &Refusal,
-    ) -> Result<(), StopReason> {
-        if refused_outcome(refusal.code) == BulkOutcome::Changed {
-            return Ok(());
-        }
-
-        self.consecutive_failures += 1;
-        if self.consecutive_failures < MAX_CONSECUTIVE_FAILURES {
-            return Ok(());
-        }
-
-        Err(StopReason::RepeatedFailures {
-            count: MAX_CONSECUTIVE_FAILURES,
-            last: refusal.clone(),
-        })
-    }
 }
 
 fn paths_of(batch: &[Action]) -> impl Iterator<Item = &ZnodePath> {
     batch.iter().filter_map(Action::path)
-}
-
-fn result(
-    path: &ZnodePath,
-    outcome: BulkOutcome,
-    detail: Option<AuditDetail>,
-    id: Option<&str>,
-) -> BulkResult {
-    let audit_id = id.map(str::to_owned);
-    BulkResult {
-        path: path.clone(),
-        outcome,
-        code: None,
-        detail: detail.map(Statement::from),
-        created: None,
-        audit_id,
-    }
 }
 
 /// The planned znodes that have changed, with the refusals that this causes.
@@ -517,23 +275,6 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
         .filter_map(std::future::ready)
         .collect()
         .await
-}
-
-/// Changed items are expected in a running queue, so they are not failures.
-fn refused_outcome(code: RefusalCode) -> BulkOutcome {
-    match code {
-        RefusalCode::Changed
-        | RefusalCode::Taken
-        | RefusalCode::NotTaken
-        | RefusalCode::OwnerAlive
-        | RefusalCode::NotItem
-        | RefusalCode::NoNode
-        | RefusalCode::NothingKept
-        | RefusalCode::NotEmpty
-        | RefusalCode::Exists
-        | RefusalCode::NoQueue => BulkOutcome::Changed,
-        _ => BulkOutcome::Failed,
-    }
 }
 
 /// The action that a znode belongs to: the znode is the item, the lock of the item, which has the same name, or a child of the item.

@@ -2,9 +2,8 @@
 //!
 //! A job continues if the browser is closed, but not if the server stops.
 
-mod planning;
 mod results;
-mod runner;
+mod run;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,12 +14,12 @@ use zooscope_protocol::bulk::BulkPlan;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::{Action, Refusal, Role, ZnodePath};
+use zooscope_protocol::{Refusal, Role, ZnodePath};
 
-pub(super) use self::planning::common_ancestor;
 pub(super) use self::results::{JobResults, ResultSelection};
-pub(super) use self::runner::{BulkRun, RunState};
+pub(super) use self::run::{BulkRun, RunState};
 
+use super::items::BulkItem;
 use super::state::Event;
 use super::store::Attempt;
 use super::tree::TreeJob;
@@ -36,7 +35,7 @@ const MAX_EXCLUDED_LISTED: usize = 1_000;
 pub(super) struct BulkJob {
     /// Not redacted, and with all refused items.
     pub(super) plan: BulkPlan,
-    work: Work,
+    work: JobWork,
     pub(super) needs: Vec<Need>,
     pub(super) requirements: Requirements,
     /// The number of items that it keeps in memory, refused ones included.
@@ -44,17 +43,10 @@ pub(super) struct BulkJob {
 }
 
 #[derive(Debug)]
-pub(super) enum Work {
+pub(super) enum JobWork {
     /// At least one item of a queue. They are planned again batch by batch.
     Items(Vec<BulkItem>),
     Tree(TreeJob),
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct BulkItem {
-    action: Action,
-    /// About how many bytes it adds to a transaction.
-    bytes: usize,
 }
 
 impl ActionContext {
@@ -115,13 +107,13 @@ impl ActionContext {
 impl BulkJob {
     pub(super) fn new(
         plan: BulkPlan,
-        work: Work,
+        work: JobWork,
         needs: Vec<Need>,
         requirements: Requirements,
     ) -> Self {
         let items = match &work {
-            Work::Items(items) => items.len(),
-            Work::Tree(tree) => tree.size(),
+            JobWork::Items(items) => items.len(),
+            JobWork::Tree(tree) => tree.size(),
         };
 
         Self {
@@ -140,8 +132,8 @@ impl BulkJob {
     /// The znodes that the results name.
     fn item_paths(&self) -> Box<dyn Iterator<Item = &ZnodePath> + '_> {
         match &self.work {
-            Work::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
-            Work::Tree(tree) => Box::new(tree.item_paths()),
+            JobWork::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
+            JobWork::Tree(tree) => Box::new(tree.item_paths()),
         }
     }
 
@@ -166,6 +158,16 @@ impl BulkJob {
     }
 }
 
+pub(super) fn common_ancestor(scope: Option<ZnodePath>, other: &ZnodePath) -> ZnodePath {
+    let Some(mut scope) = scope else {
+        return other.clone();
+    };
+    while !other.is_within(&scope) {
+        scope = scope.parent().unwrap_or_else(ZnodePath::root);
+    }
+    scope
+}
+
 pub(super) fn to_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
@@ -174,7 +176,7 @@ pub(super) fn to_u32(count: usize) -> u32 {
 pub(super) mod tests {
     use zooscope_protocol::action::{Confirmation, Prompt};
     use zooscope_protocol::bulk::{Batches, BulkAction};
-    use zooscope_protocol::{Target, Zxid};
+    use zooscope_protocol::{Action, Target, Zxid};
 
     use super::*;
 
@@ -205,7 +207,7 @@ pub(super) mod tests {
                 action: BulkAction::Delete {},
                 count: to_u32(paths.len()),
                 batches: 1,
-                selected: planning::first_paths(&items),
+                selected: paths.clone().take(MAX_SELECTED_LISTED).collect(),
                 excluded_count: 0,
                 transfer: None,
             },
@@ -218,7 +220,7 @@ pub(super) mod tests {
         };
         BulkJob::new(
             plan,
-            Work::Items(items),
+            JobWork::Items(items),
             vec![need],
             Requirements::default(),
         )

@@ -214,7 +214,7 @@ mod tests {
     use zooscope_protocol::{Timestamp, ZnodePath};
 
     use super::*;
-    use crate::actions::bulk::tests::job;
+    use crate::actions::job::tests::job;
     use crate::actions::state::Run;
 
     fn running() -> State {

@@ -15,12 +15,13 @@ use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
 use zooscope_system::secret::sha256_hex;
 
-use super::{BulkItem, BulkJob, MAX_SELECTED_LISTED, Work, to_u32};
+use super::BulkItem;
 use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::commit_marker::parent_effect;
+use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, common_ancestor, to_u32};
 use crate::actions::planner::resolve_due;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
@@ -192,7 +193,7 @@ impl ActionContext {
             permissions,
             paths: draft.affected_paths,
         };
-        BulkJob::new(plan, Work::Items(items), vec![need], draft.requirements)
+        BulkJob::new(plan, JobWork::Items(items), vec![need], draft.requirements)
     }
 
     fn plan_item(
@@ -239,7 +240,7 @@ impl ActionContext {
     }
 }
 
-pub(super) fn first_paths(items: &[BulkItem]) -> Vec<ZnodePath> {
+fn first_paths(items: &[BulkItem]) -> Vec<ZnodePath> {
     let paths = items.iter().filter_map(|item| item.action.path());
     paths.take(MAX_SELECTED_LISTED).cloned().collect()
 }
@@ -331,19 +332,6 @@ fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Wa
             warnings.push(warning);
         }
     }
-}
-
-pub(in crate::actions) fn common_ancestor(
-    scope: Option<ZnodePath>,
-    other: &ZnodePath,
-) -> ZnodePath {
-    let Some(mut scope) = scope else {
-        return other.clone();
-    };
-    while !other.is_within(&scope) {
-        scope = scope.parent().unwrap_or_else(ZnodePath::root);
-    }
-    scope
 }
 
 fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
