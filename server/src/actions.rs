@@ -27,7 +27,7 @@ mod views;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use zooscope_cluster::Mirror;
+use zooscope_cluster::{Mirror, Reread};
 use zooscope_model::Revision;
 use zooscope_protocol::action::refusal::{
     ExecutionRefusal, OperationRefusal, ReadRefusal, RequestRefusal,
@@ -173,6 +173,8 @@ impl ActionContext {
     async fn plan_action(&self, action: &Action) -> Result<ReviewedPlan, Refusal> {
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
         self.require_permission(action).await?;
+
+        self.catch_up(znodes_to_reread(action)).await?;
         self.refresh_watchers(action).await;
 
         let revision = self.live_revision(action).await?;
@@ -485,6 +487,15 @@ impl ActionContext {
 fn approval_detail(attempt: &Attempt) -> Option<Statement<AuditDetail>> {
     let user = Verbatim::new(attempt.approver()?);
     Some(AuditDetail::ApprovedBy { user }.into())
+}
+
+fn znodes_to_reread(action: &Action) -> Reread<'_> {
+    match action {
+        Action::DeleteTree(target) => Reread::Subtree(&target.path),
+        // Their comparison reads both sides.
+        Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
+        action => action.path().map_or(Reread::Nothing, Reread::Znode),
+    }
 }
 
 fn check_live(revision: &Revision) -> Result<(), Refusal> {

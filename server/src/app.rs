@@ -10,7 +10,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_cluster::zookeeper;
 use zooscope_cluster::{
     ChangeReceiver, ChangesQuery, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
-    Problems,
+    Problems, Reread,
 };
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
@@ -275,24 +275,32 @@ impl VisibleCluster {
             .get(self.cluster.unredacted.mirror().current(), &self.visibility)
     }
 
-    /// Like [`Self::revision`], but outwaits a short lapse of the mirror. Fails if it is still not up to date, and in a gap of the files.
-    pub async fn current_revision(&self) -> Result<Arc<VisibleRevision>, ReadRefusal> {
-        self.cluster.unredacted.mirror().outwait_lapse().await;
+    /// Like [`Self::revision`], with all writes in `subtree` that were confirmed before this call. Fails if the mirror is out of date
+    /// after a short wait, and in a gap of the files.
+    pub async fn current_revision(
+        &self,
+        subtree: &ZnodePath,
+    ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+        // Otherwise the time that it takes would show whether a hidden znode exists.
+        let reread = match self.visibility.can_see(subtree) {
+            true => Reread::Subtree(subtree),
+            false => Reread::Nothing,
+        };
+        if !self.cluster.unredacted.mirror().refresh(reread).await {
+            return Err(ReadRefusal::MirrorOutdated);
+        }
 
         let revision = self.revision();
-        if let Some((files, position)) = self.files() {
-            let is_gap = files.history().certainty(position) == Certainty::Gap;
-            return if is_gap {
-                Err(ReadRefusal::MomentInGap)
-            } else {
-                Ok(revision)
-            };
+        match self.certainty() {
+            Some(Certainty::Gap) => Err(ReadRefusal::MomentInGap),
+            _ => Ok(revision),
         }
+    }
 
-        match revision.get(&StatusQuery).status {
-            ClusterStatus::Live | ClusterStatus::ReadOnly => Ok(revision),
-            _ => Err(ReadRefusal::MirrorOutdated),
-        }
+    /// How certain the moment of [`Self::revision`] is. `None` unless the cluster shows a data directory.
+    pub fn certainty(&self) -> Option<Certainty> {
+        let (files, position) = self.files()?;
+        Some(files.history().certainty(position))
     }
 
     /// Keeps the password hashes in ACLs, for code that only compares them.

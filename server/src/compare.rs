@@ -11,7 +11,6 @@ use zooscope_model::views::TreeQuery;
 use zooscope_model::{
     EqualZnodes, ListedZnode, Subtree, Tree, TreeComparison, Znode, compare_trees,
 };
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::refusal::{FileRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::compare::{
@@ -37,8 +36,6 @@ pub struct Side {
     pub top: ZnodePath,
     /// The whole tree that contains `top`. That of a cluster is restricted to the caller.
     pub tree: Tree,
-    /// Set if the mirror only scans this cluster, so that the tree may be this old.
-    pub scanned_at: Option<Timestamp>,
     pub file: Option<Arc<TreeFile>>,
     /// `None` for a file.
     reader: Option<VisibleCluster>,
@@ -133,12 +130,6 @@ pub async fn compare_znode(
 }
 
 impl Compared {
-    /// The older scan of the two sides.
-    pub fn scanned_at(&self) -> Option<Timestamp> {
-        let scans = [self.source.scanned_at, self.target.scanned_at];
-        scans.into_iter().flatten().min()
-    }
-
     /// Up to `limit` differences, after skipping `after` of them.
     pub fn page(&self, after: usize, limit: usize) -> Comparison {
         let items = self.differences.iter().skip(after).take(limit);
@@ -148,7 +139,6 @@ impl Compared {
             source_path: self.source.top.clone(),
             counts: self.counts,
             acls_compared: self.acls_compared,
-            scanned_at: self.scanned_at(),
             items: items.cloned().collect(),
             next: u32::try_from(end)
                 .ok()
@@ -319,7 +309,7 @@ impl Side {
         let cluster = context.app.cluster(name).ok_or_else(unknown)?;
         let cluster = context.app.visible(cluster, &context.principal);
 
-        let revision = cluster.current_revision().await?;
+        let revision = cluster.current_revision(top).await?;
         let tree = revision.get(&TreeQuery);
         check_complete(&tree, top)?;
 
@@ -327,7 +317,6 @@ impl Side {
             cluster: Some(name.to_owned()),
             top: top.clone(),
             tree,
-            scanned_at: cluster.status().2.map(|fallback| fallback.scanned_at),
             file: None,
             reader: Some(cluster),
         })
@@ -346,7 +335,6 @@ impl Side {
             cluster: file.cluster.clone(),
             top: file.top.clone(),
             tree: file.tree.clone(),
-            scanned_at: None,
             file: Some(file),
             reader: None,
         })

@@ -35,7 +35,6 @@ pub(crate) fn comparison_view(trees: ComparedTrees, comparison: &Comparison) -> 
                 {unknown}
             </dl>
             {(!comparison.acls_compared).then(|| footnote("ACLs were not compared."))}
-            {comparison.scanned_at.map(|_| footnote("The console only scans one of these clusters, so recent changes may be missing."))}
             {rows.collect_view()}
         </div>
     }

@@ -16,7 +16,7 @@ pub use cluster::{Cluster, Services};
 pub use demand::Demand;
 pub use ensemble::EnsembleWatcher;
 pub use files::{Files, FilesReader, OpenFilesError};
-pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader};
+pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader, Reread};
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,

@@ -3,6 +3,7 @@
 //! The [`follower`] connects and scans the tree. Watches and the [`poller`] then mark changed znodes as dirty, and the [`updater`] reads
 //! them again. Only the [`Writer`] changes the tree. Everything else reads revisions through [`Mirror`].
 
+mod catch_up;
 mod follower;
 mod health;
 mod journal;
@@ -15,6 +16,7 @@ mod throttle;
 mod updater;
 mod values;
 
+pub use catch_up::Reread;
 pub(crate) use follower::follow;
 pub use journal::Journal;
 pub use reader::Reader;

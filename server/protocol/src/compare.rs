@@ -47,8 +47,6 @@ pub struct Comparison {
     pub counts: ComparisonCounts,
     /// If not, znodes that count as the same may have different ACLs.
     pub acls_compared: bool,
-    /// Set if the console only scans the cluster of one side, as with ZooKeeper 3.4. Later changes there may be missing.
-    pub scanned_at: Option<Timestamp>,
     /// Depth first: each znode comes before its children.
     pub items: Vec<ZnodeDifference>,
     /// The value of `after` for the next page. `None` on the last page.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_cluster::WATCHES_INTERVAL;
+use zooscope_cluster::{Reread, WATCHES_INTERVAL};
 use zooscope_model::{Revision, is_item_away, plan_following, unchecked_locks, views};
-use zooscope_protocol::action::refusal::{OperationRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, SetAcl, SetData};
 use zooscope_protocol::{Action, Plan, QueueKind, Refusal, Step, Timestamp, ZnodePath};
 
@@ -89,6 +89,17 @@ impl ActionContext {
     pub(super) async fn refresh_watchers(&self, action: &Action) {
         if let Action::SetData(SetData { target, .. }) | Action::DeleteTree(target) = action {
             self.cluster.refresh_watches(&target.path).await;
+        }
+    }
+
+    /// Waits until the mirror shows all confirmed writes, see [`zooscope_cluster::Mirror::refresh`]. Fails unless it is live.
+    pub(super) async fn catch_up(&self, reread: Reread<'_>) -> Result<(), Refusal> {
+        let is_current = self.mirror.refresh(reread).await;
+        check_live(&*self.mirror.outwait_lapse().await)?;
+
+        match is_current {
+            true => Ok(()),
+            false => Err(ReadRefusal::MirrorOutdated.into()),
         }
     }
 

@@ -161,13 +161,9 @@ pub(super) fn summary(comparison: &Comparison) -> String {
     } else {
         " ACLs were not compared."
     };
-    let scan = comparison
-        .scanned_at
-        .map(|at| format!(" One cluster is only scanned, so changes since {at} may be missing."));
 
     format!(
         "{only_in_source} only in source, {only_in_target} only in target, {different} different, \
-         {unknown} masked or unreadable, {same} the same.{acls}{}",
-        scan.unwrap_or_default()
+         {unknown} masked or unreadable, {same} the same.{acls}"
     )
 }

@@ -63,7 +63,7 @@ pub(super) async fn export(
 
     let path = parse_path(&query.path)?;
     let cluster = context.visible().at(query.at, query.zxid).await?;
-    let revision = cluster.current_revision().await?;
+    let revision = cluster.current_revision(&path).await?;
     let top = revision
         .get(&StoredQuery(&path))
         .ok_or_else(|| no_node(&path))?;

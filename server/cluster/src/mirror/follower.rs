@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -17,7 +18,7 @@ use zooscope_protocol::{
     ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
 };
 
-use super::health::{Health, catch_up, probe_health};
+use super::health::{Health, probe_health, sync_server};
 use super::reader::{Reader, retry_throttled, scan};
 use super::rollback::has_older_znode;
 use super::throttle::ReadLimits;
@@ -114,7 +115,7 @@ impl Follower {
         let session =
             SessionHandle::open(&self.options.access, self.options.session_timeout).await?;
         let disconnected = session.disconnected();
-        retry_throttled(|| catch_up(&session)).await?;
+        retry_throttled(|| sync_server(&session)).await?;
 
         let first_zxid = session.last_zxid();
         let root = ZnodePath::root();
@@ -389,9 +390,11 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
             WatchEvent::InvalidPath(path) => {
                 tracing::warn!(path, "ignored an event with an invalid path");
             }
-            WatchEvent::ConnectionChanged => {}
+            WatchEvent::ConnectionChanged => continue,
             WatchEvent::Ended => return,
         }
+
+        reader.marked_events.fetch_add(1, Ordering::Release);
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<
 
         let (throttled, is_throttled) = watch::channel(false);
         let probe = retry_throttled(|| async {
-            let answer = catch_up(&session).await;
+            let answer = sync_server(&session).await;
             throttled.send_replace(answer == Err(Error::Throttled));
             answer
         });
@@ -56,7 +56,7 @@ pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<
 
 /// Returns when the server has everything that its leader has. A follower answers reads alone, also for `syncLimit` ticks after it
 /// has lost its leader, but not `sync`. A read-only server has no leader, and refuses `sync`.
-pub(super) async fn catch_up(session: &SessionHandle) -> Result<(), Error> {
+pub(super) async fn sync_server(session: &SessionHandle) -> Result<(), Error> {
     match session.connection_state() {
         ConnectionState::ReadOnly => session.exists(&ZnodePath::root()).await.map(drop),
         ConnectionState::Connected | ConnectionState::Disconnected => session.sync().await,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use zooscope_model::Tree;
+use zooscope_model::{Tree, Znode};
 use zooscope_protocol::{Stat, ZnodePath, Zxid};
 
 /// The time for the watch task to receive the events that the server sent before a stat.
@@ -202,6 +202,21 @@ impl Listings {
     pub(super) fn is_empty(&self) -> bool {
         self.unverified.is_empty() && self.due.is_empty()
     }
+}
+
+/// The children that only a listing or only the mirror has.
+pub(super) fn different_children(
+    path: &ZnodePath,
+    directory: &Znode,
+    listed: &BTreeSet<&str>,
+) -> Vec<ZnodePath> {
+    let names = listed.iter().copied();
+    let created = names.filter(|name| directory.child(name).is_none());
+    let mirrored = directory.children().map(|(name, _)| name);
+    let deleted = mirrored.filter(|name| !listed.contains(name));
+
+    let different = created.chain(deleted);
+    different.filter_map(|name| path.child(name).ok()).collect()
 }
 
 #[cfg(test)]

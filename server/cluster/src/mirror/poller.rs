@@ -100,6 +100,36 @@ impl Poller {
         }
     }
 
+    /// Checks the paths without pauses. Returns those whose stat or number of children differs in the mirror.
+    pub(super) async fn find_outdated(
+        &self,
+        paths: Vec<ZnodePath>,
+    ) -> Result<Vec<ZnodePath>, Error> {
+        let lacks_children = |znode: &Znode| {
+            let count = usize::try_from(znode.stat().num_children);
+            znode.readable() && count != Ok(znode.child_count())
+        };
+
+        let mut paths = paths.into_iter();
+        let mut left_over = None;
+        let mut outdated = Vec::new();
+        loop {
+            let reads = self.next_batch(&mut left_over, &mut |_| paths.next());
+            if reads.is_empty() {
+                return Ok(outdated);
+            }
+
+            let (results, _) = self.reader.read_in_background(&reads).await?;
+            let tree = &self.mirror.current().tree;
+            for (read, result) in reads.into_iter().zip(results) {
+                let differs = |znode| !matches_mirror(znode, &result) || lacks_children(znode);
+                if tree.get(read.path()).is_some_and(differs) {
+                    outdated.push(read.into_path());
+                }
+            }
+        }
+    }
+
     /// `left_over` is the path that did not fit into the previous batch.
     fn next_batch(
         &self,

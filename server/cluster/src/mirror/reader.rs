@@ -1,8 +1,8 @@
 //! Reads changed znodes in batches, no faster than the cluster's limits allow. [`scan`] reads the whole tree.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
@@ -33,6 +33,8 @@ pub struct Reader {
     pub(super) session: SessionHandle,
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
+    /// The number of watch events whose paths were marked as dirty.
+    pub(super) marked_events: AtomicU64,
     limits: ReadLimits,
     clock: Clock,
     in_flight: Semaphore,
@@ -67,6 +69,7 @@ impl Reader {
             session,
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
+            marked_events: AtomicU64::new(0),
             limits,
             clock,
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
@@ -346,6 +349,8 @@ where
 #[derive(Debug, Default)]
 pub(super) struct DirtyPaths {
     queue: Mutex<DirtyQueue>,
+    /// Those that a listing has found.
+    listed: Mutex<HashSet<ZnodePath>>,
     changed: Notify,
     /// Why changes were missed, so that the tree must be scanned again.
     incomplete: watch::Sender<Option<Error>>,
@@ -358,6 +363,8 @@ struct DirtyQueue {
     bytes: usize,
     /// When it was last empty.
     since: Option<Instant>,
+    /// The value of `since` when the paths of the current read were taken.
+    reading_since: Option<Instant>,
 }
 
 impl DirtyPaths {
@@ -385,11 +392,25 @@ impl DirtyPaths {
         }
     }
 
-    /// Removes up to `limit` paths, parents before their children.
+    /// Marks all children in which a listing differs from the mirror.
+    pub(super) fn mark_listed(&self, children: Vec<ZnodePath>) {
+        self.listed.lock().extend(children.iter().cloned());
+        children.into_iter().for_each(|path| self.mark(path));
+    }
+
+    /// Whether a listing has found the path since it was last read.
+    pub(super) fn take_listed(&self, path: &ZnodePath) -> bool {
+        self.listed.lock().remove(path)
+    }
+
+    /// Removes up to `limit` paths, parents before their children. They count as unapplied until [`Self::finish_read`].
     pub(super) fn take(&self, limit: usize) -> Vec<ZnodePath> {
         let mut queue = self.queue.lock();
+        queue.reading_since = queue.since;
         if queue.paths.len() <= limit {
-            return std::mem::take(&mut *queue).paths.into_iter().collect();
+            queue.since = None;
+            queue.bytes = 0;
+            return std::mem::take(&mut queue.paths).into_iter().collect();
         }
 
         let paths: Vec<_> = std::iter::from_fn(|| queue.paths.pop_first())
@@ -402,6 +423,16 @@ impl DirtyPaths {
     /// No path has waited since before this time. `None` without paths.
     pub(super) fn since(&self) -> Option<Instant> {
         self.queue.lock().since
+    }
+
+    pub(super) fn finish_read(&self) {
+        self.queue.lock().reading_since = None;
+    }
+
+    /// Like [`Self::since`], including the paths that are being read.
+    pub(super) fn unapplied_since(&self) -> Option<Instant> {
+        let queue = self.queue.lock();
+        queue.reading_since.or(queue.since)
     }
 
     /// Waits for a changed path.
@@ -714,6 +745,10 @@ mod tests {
         assert_eq!(taken, ["/a", "/a/b"]);
         assert_eq!(dirty.take(10).len(), 1);
         assert_eq!(dirty.since(), None);
+
+        assert!(dirty.unapplied_since().is_some(), "the read is running");
+        dirty.finish_read();
+        assert_eq!(dirty.unapplied_since(), None);
     }
 
     #[tokio::test]

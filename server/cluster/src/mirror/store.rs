@@ -183,27 +183,6 @@ impl Mirror {
         self.state.reader.lock().clone()
     }
 
-    /// Whether changes are known that the mirror has not read yet.
-    pub fn has_unread_changes(&self) -> bool {
-        self.reader()
-            .is_some_and(|reader| reader.dirty.since().is_some())
-    }
-
-    /// Waits until the mirror has read the changes that are known now, for at most three seconds. By then it no longer counts as live.
-    pub async fn catch_up(&self) {
-        let now = self.clock().now();
-        let is_behind = || self.has_unread_changes() && *self.state.last_answer.lock() < Some(now);
-
-        let waiting = async {
-            while is_behind() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(3), waiting)
-            .await
-            .ok();
-    }
-
     /// Takes constant time.
     pub fn stats(&self) -> MirrorStats {
         let revision = self.current();

@@ -1,6 +1,6 @@
 //! Applies changes to the mirror for as long as one session lasts, and decides whether the mirror is live.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use zooscope_system::clock;
 
 use super::Writer;
 use super::health::Health;
-use super::listings::{EVENT_DELAY, Listings, Reason};
+use super::listings::{EVENT_DELAY, Listings, Reason, different_children};
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
 use crate::demand::Demand;
@@ -41,8 +41,6 @@ pub(super) struct Updater<'a> {
     /// Whether the tree has unpublished znodes without a known owner.
     needs_owners: bool,
     listings: Listings,
-    /// The dirty paths that a listing has found.
-    listed: HashSet<ZnodePath>,
     /// A task ends when its watch has fired. A watch is never dropped before that, because 3.4 cannot remove one.
     child_watches: HashMap<ZnodePath, AbortOnDropHandle<()>>,
     /// When the oldest change of the current read was noticed.
@@ -73,7 +71,6 @@ impl<'a> Updater<'a> {
             private_parents,
             needs_owners: false,
             listings: Listings::default(),
-            listed: HashSet::new(),
             child_watches: HashMap::new(),
             reading_since: None,
             scan: Some((scan_started, Instant::now())),
@@ -208,6 +205,8 @@ impl<'a> Updater<'a> {
         if changed {
             self.writer.publish();
         }
+        self.reader.dirty.finish_read();
+
         if std::mem::take(&mut self.needs_owners) {
             self.session_info.request_owners();
         }
@@ -222,7 +221,7 @@ impl<'a> Updater<'a> {
             self.reader.child_events.forget(&path);
         }
 
-        let is_listed = self.listed.remove(&path);
+        let is_listed = self.reader.dirty.take_listed(&path);
         if !is_listed && record.is_some() && self.postpone_member(&path) {
             return Ok(false);
         }
@@ -383,18 +382,7 @@ impl<'a> Updater<'a> {
         };
 
         let listed: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        let created = listed
-            .iter()
-            .copied()
-            .filter(|name| directory.child(name).is_none());
-        let deleted = directory
-            .children()
-            .map(|(name, _)| name)
-            .filter(|name| !listed.contains(name));
-        let different: Vec<ZnodePath> = created
-            .chain(deleted)
-            .filter_map(|name| path.child(name).ok())
-            .collect();
+        let different = different_children(&path, directory, &listed);
 
         // A listing does not show a child that was deleted and created again, which takes two changes.
         if reason.missed_changes >= different.len() + 2 && listed.len() <= MAX_SMALL_DIRECTORY {
@@ -406,11 +394,8 @@ impl<'a> Updater<'a> {
         }
 
         if !different.is_empty() {
-            self.listed.extend(different.iter().cloned());
-            different
-                .into_iter()
-                .chain([path])
-                .for_each(|path| dirty.mark(path));
+            dirty.mark_listed(different);
+            dirty.mark(path);
         }
     }
 

@@ -401,6 +401,8 @@ struct PendingEvents {
     /// The length of each event, and the zxid of the last reply before it.
     events: VecDeque<(usize, Zxid)>,
     bytes: usize,
+    /// Including the released ones.
+    total: u64,
 }
 
 impl PendingEvents {
@@ -424,6 +426,7 @@ impl EventBacklog {
                     if pending.has_room() {
                         pending.events.push_back((length, last_zxid));
                         pending.bytes += length;
+                        pending.total += 1;
                         return;
                     }
                 }
@@ -433,6 +436,10 @@ impl EventBacklog {
         timeout(Self::TIMEOUT, reservation)
             .await
             .map_err(|_| RelayError::TooManyEvents)
+    }
+
+    pub(super) fn total(&self) -> u64 {
+        self.pending.lock().total
     }
 
     /// Removes the oldest event. Returns the zxid of the last reply before it.

@@ -306,6 +306,11 @@ impl SessionHandle {
             .cast_unsigned()
     }
 
+    /// The number of events that have arrived for the recursive watch, including those that [`Watch::next`] has not returned yet.
+    pub(crate) fn event_count(&self) -> u64 {
+        self.relay.state.backlog.total()
+    }
+
     /// The same session, with paths from the root of the ensemble.
     pub(crate) fn without_chroot(self) -> Self {
         let (Ok(client) | Err(client)) = self.client.clone().chroot("/");

@@ -64,9 +64,6 @@ impl Wording for Warning {
             Self::LeftOut { count: 1 } => "1 znode is left out. The plan lists the reason.".into(),
             Self::LeftOut { count } => format!("{count} znodes are left out. The plan lists the reasons."),
             Self::ItemsConsumed => "New znodes become items of an existing queue. Its consumers process them, and their numbers decide their position.".into(),
-            Self::OnlyScanned { at } => format!(
-                "Changes since {at} may be missing in this plan. The console only scans one of these clusters. Source znodes with newer data are skipped, and new ones are not copied; repeat this after the next scan."
-            ),
             Self::CopiesGone { count } => format!(
                 "Items may be processed twice. The target no longer has {}, for example because a consumer took them. The undo restores them at the source anyway.",
                 counted(*count, "moved znode")

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_cluster::Reread;
 use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
@@ -75,6 +76,14 @@ impl ActionContext {
 
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
         self.check_selection(&Permission::for_action(&sample), &request.select)?;
+
+        let reread = match &request.select {
+            Selection::Queue(filter) => Reread::Subtree(&filter.queue),
+            Selection::Tree(SelectedTree { tree }) => Reread::Subtree(&tree.path),
+            Selection::Items(_) | Selection::Job(_) => Reread::Nothing,
+        };
+        self.catch_up(reread).await?;
+
         let revision = self.live_revision(&sample).await?;
         if let Selection::Tree(SelectedTree { tree }) = &request.select {
             return self.plan_subtree(&revision, tree, request.action).await;

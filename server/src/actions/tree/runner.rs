@@ -4,9 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
-use zooscope_model::Revision;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::{Refusal, RefusalCode, Stat, ZnodePath};
@@ -19,9 +17,8 @@ use crate::actions::executor::open_session;
 use crate::actions::job::{BulkRun, RunState};
 use crate::actions::transaction::{COUNTER_CHILD, Failure, read_in_chunks, request_refusal};
 
-/// How long a job waits for the mirror to show its next change. It waits again while the mirror is busy.
-const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
-const MAX_MIRROR_TIMEOUTS: u32 = 30;
+/// How long a finished job waits until the mirror shows its changes.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct TreeRun<'a> {
     run: &'a BulkRun,
@@ -35,7 +32,6 @@ struct TreeRun<'a> {
     missing: HashSet<ZnodePath>,
     /// The directories with a child that was not deleted.
     not_empty: HashSet<ZnodePath>,
-    done: Vec<&'a Change>,
 }
 
 /// Changes that are skipped, by their index in the batch.
@@ -51,7 +47,6 @@ impl BulkRun {
             unwritten: HashSet::new(),
             missing: HashSet::new(),
             not_empty: HashSet::new(),
-            done: Vec::new(),
         };
 
         for parts in job.parts.chunk_by(|a, b| a.cluster == b.cluster) {
@@ -59,7 +54,7 @@ impl BulkRun {
             let context = context.map_err(|refusal| StopReason::Refused { refusal })?;
 
             let result = run.run_parts(&context, parts).await;
-            run.wait_for_mirror(&context).await;
+            context.mirror.catch_up(MIRROR_TIMEOUT).await.ok();
             result?;
         }
 
@@ -147,7 +142,6 @@ impl<'a> TreeRun<'a> {
 
                 let skipped = commit.skipped.into_iter().map(|(path, _)| path);
                 self.unwritten.extend(skipped);
-                self.done.extend(batch);
                 Ok(None)
             }
             Err(Failure::Refused { refusal, path }) => {
@@ -332,53 +326,6 @@ impl<'a> TreeRun<'a> {
         });
 
         last.map_or(Ok(()), |refusal| self.state.count_failure(&refusal))
-    }
-
-    /// A second run, or the undo, is planned from the mirror.
-    async fn wait_for_mirror(&mut self, context: &ActionContext) {
-        let mut done = std::mem::take(&mut self.done);
-        done.retain(|change| change.is_item());
-
-        let mut shown = 0;
-        let mut timeouts = 0;
-        let stop = &context.app.stop;
-        while let Some(next) = done.get(shown) {
-            let has_next = |revision: &Revision| is_mirrored(revision, next);
-            let waiting = context.mirror.wait_for(MIRROR_TIMEOUT, has_next);
-            let Some(revision) = stop.run_until_cancelled(waiting).await else {
-                return;
-            };
-
-            // A consumer may take a new item before the mirror reads it.
-            if !has_next(&revision) && !context.mirror.has_unread_changes() {
-                return;
-            }
-
-            let rest = done[shown..].iter();
-            let count = rest
-                .take_while(|change| is_mirrored(&revision, change))
-                .count();
-            shown += count;
-
-            timeouts += u32::from(count == 0);
-            if timeouts == MAX_MIRROR_TIMEOUTS {
-                return;
-            }
-        }
-    }
-}
-
-fn is_mirrored(revision: &Revision, change: &Change) -> bool {
-    let path = &change.path;
-    let current = || revision.tree.get(path).map(|znode| znode.stat());
-
-    match &change.kind {
-        ChangeKind::Create { .. } => current().is_some(),
-        ChangeKind::Delete { expected, .. } => !Mirror::contains(revision, path, expected.czxid),
-        ChangeKind::SetData { expected, .. } => {
-            current().is_none_or(|stat| stat.mzxid != expected.mzxid)
-        }
-        ChangeKind::SetAcl { .. } | ChangeKind::RaiseCounter { .. } => true,
     }
 }
 

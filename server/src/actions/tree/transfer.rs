@@ -67,19 +67,6 @@ impl ActionContext {
     ) -> Result<BulkJob, Refusal> {
         let job_action = self.check_request(action, request)?;
 
-        // A script may copy what it has just written.
-        self.mirror.catch_up().await;
-        if let TreeSource::Subtree {
-            cluster: Some(cluster),
-            ..
-        } = &request.from
-        {
-            self.in_cluster(cluster)?.mirror.catch_up().await;
-        }
-
-        let revision = self.mirror.outwait_lapse().await;
-        check_live(&revision)?;
-
         let target = ClusterContext {
             app: self.app.clone(),
             cluster: self.cluster.clone(),
@@ -87,6 +74,9 @@ impl ActionContext {
         };
         let with_acls = (request.acls == AclSource::Inherit).then_some(false);
         let compared = compare(&target, &request.from, &request.to, with_acls).await?;
+
+        let revision = self.mirror.outwait_lapse().await;
+        check_live(&revision)?;
 
         let draft = TreeDraft::new(job_action, request.to.clone());
         let mut planner = TransferPlanner::new(self, request, &compared, revision, draft).await?;
@@ -169,8 +159,6 @@ impl<'a> TransferPlanner<'a> {
         let has_common = compared.counts.same + compared.counts.different > 0;
         let lacks_comparison = wants_acls && has_acls && has_common && !compared.acls_compared;
         draft.warn(lacks_comparison.then_some(Warning::AclsNotCompared));
-
-        draft.warn(compared.scanned_at().map(|at| Warning::OnlyScanned { at }));
 
         let policy = context.app.authorizer.policy();
         let audit_masks = &context.app.config.audit.masks;
@@ -374,13 +362,10 @@ impl<'a> TransferPlanner<'a> {
         }
 
         let is_partial = record.data.len() < data_length(&record.stat);
-        let may_be_old = self.compared.source.scanned_at.is_some();
 
         Ok(match &self.compared.source.file {
             Some(file) => Data::Known(file.data(znode)),
-            None if is_partial || may_be_old => {
-                Data::InSource(Box::new((source_path, record.stat)))
-            }
+            None if is_partial => Data::InSource(Box::new((source_path, record.stat))),
             None => Data::Known((!record.is_null).then(|| record.data.clone())),
         })
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use zooscope_cluster::Reread;
 use zooscope_cluster::zookeeper::Error;
 use zooscope_model::{Revision, TreeLimit, check_change, deletable_tree, enclosing_lock, target};
 use zooscope_protocol::action::refusal::{
@@ -26,9 +27,9 @@ use super::draft::{Part, TreeDraft};
 use super::preflight::Preflight;
 use super::{Payloads, acl_hash, data_hash};
 use crate::access::Need;
+use crate::actions::ActionContext;
 use crate::actions::job::{BulkJob, common_ancestor, to_u32};
 use crate::actions::transaction::{read_in_chunks, request_refusal};
-use crate::actions::{ActionContext, check_live};
 use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};
 
 /// The undo of one action.
@@ -416,8 +417,8 @@ impl ActionContext {
 
 impl ClusterUndo {
     async fn new(context: &ActionContext, saved: &[SavedTransaction]) -> Result<Self, Refusal> {
-        let revision = context.mirror.outwait_lapse().await;
-        check_live(&revision)?;
+        context.catch_up(Reread::Nothing).await?;
+        let revision = context.mirror.current();
         let mut preflight = Preflight::open(context).await?;
 
         let mut deleted = HashSet::new();

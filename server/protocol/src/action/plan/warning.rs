@@ -130,10 +130,6 @@ fact!(
         },
         /// New znodes become items of an existing queue.
         ItemsConsumed,
-        /// The console only scans the source or the target, last at `at`.
-        OnlyScanned {
-            at: Timestamp,
-        },
         /// The undo of a move restores `count` znodes whose copies are gone.
         CopiesGone {
             count: u32,

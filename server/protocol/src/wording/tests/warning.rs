@@ -194,9 +194,6 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::LeftOut { count: 1 },
         Warning::LeftOut { count: 4 },
         Warning::ItemsConsumed,
-        Warning::OnlyScanned {
-            at: Timestamp(1_798_250_400_000),
-        },
         Warning::CopiesGone { count: 2 },
         Warning::EqualItemsMerge { count: 2 },
         Warning::FileWithoutAcls,

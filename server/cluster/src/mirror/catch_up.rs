@@ -1,0 +1,200 @@
+//! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a script can act on what it wrote.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+use zooscope_protocol::{ClusterStatus, ZnodePath};
+
+use super::health::sync_server;
+use super::listings::different_children;
+use super::poller::Poller;
+use super::reader::retry_throttled;
+use super::{Mirror, Reader};
+use crate::zookeeper::Error;
+
+/// How long [`Mirror::refresh`] waits for changes to be applied. By then the mirror no longer counts as live.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// In a larger subtree, the leaves are left to the recursive watch. It only misses their ACLs and their first private children.
+const MAX_VERIFIED_ZNODES: u64 = 10_000;
+const MAX_LISTINGS_AT_ONCE: usize = 16;
+
+/// The znodes that [`Mirror::refresh`] reads again, because no watch reports ACLs, private znodes, or anything on a server before 3.6.
+#[derive(Debug, Clone, Copy)]
+pub enum Reread<'a> {
+    Nothing,
+    /// A znode and its parent, if the server has no recursive watch.
+    Znode(&'a ZnodePath),
+    Subtree(&'a ZnodePath),
+}
+
+impl Mirror {
+    /// Returns whether the mirror now shows all writes that were confirmed before this call. Outwaits a short lapse.
+    /// It reads within the rate limits, so a large subtree takes its time.
+    pub async fn refresh(&self, reread: Reread<'_>) -> bool {
+        if self.files().is_some() {
+            return true;
+        }
+
+        // The first attempt may be the one that notices a lost connection.
+        for _ in 0..2 {
+            let status = self.outwait_lapse().await.info.status;
+            if !matches!(status, ClusterStatus::Live | ClusterStatus::ReadOnly) {
+                return false;
+            }
+
+            match self.try_refresh(reread).await {
+                Ok(()) => return true,
+                Err(error) => tracing::debug!(%error, "cannot bring the mirror up to date"),
+            }
+            let is_stale = |status| status == ClusterStatus::Stale;
+            self.wait_for(Duration::from_millis(500), |now| is_stale(now.info.status))
+                .await;
+        }
+
+        false
+    }
+
+    /// Waits until the mirror has applied the events of all writes that were confirmed before this call, also while it is stale.
+    ///
+    /// # Errors
+    /// [`Error::NoAnswer`] after `limit`, and the error that ends the mirror's session.
+    pub async fn catch_up(&self, limit: Duration) -> Result<(), Error> {
+        let reader = self.reader().ok_or(Error::NotConnected)?;
+
+        let waiting = async {
+            // The server sends the events of earlier writes before this answer.
+            retry_throttled(|| sync_server(&reader.session)).await?;
+
+            let received = reader.session.event_count();
+            let are_marked = || reader.marked_events.load(Ordering::Acquire) >= received;
+            wait_until(&reader, are_marked).await?;
+            wait_until(&reader, is_applied(&reader)).await
+        };
+        timeout(limit, waiting).await.map_err(|_| Error::NoAnswer)?
+    }
+
+    async fn try_refresh(&self, reread: Reread<'_>) -> Result<(), Error> {
+        self.catch_up(APPLY_TIMEOUT).await?;
+
+        let reader = self.reader().ok_or(Error::NotConnected)?;
+        let poller = Poller {
+            reader,
+            mirror: self.clone(),
+            has_recursive_watch: self.current().info.fallback.is_none(),
+        };
+
+        match reread {
+            Reread::Nothing => {}
+            Reread::Znode(_) if poller.has_recursive_watch => {}
+            Reread::Znode(path) => {
+                self.read_if_missing(&poller.reader, path).await?;
+                let paths = path.parent().into_iter().chain([path.clone()]);
+                self.verify(&poller, paths.collect()).await?;
+            }
+            Reread::Subtree(top) => {
+                self.read_if_missing(&poller.reader, top).await?;
+                let mut pending = self.paths_to_verify(top, &poller);
+                while !pending.is_empty() {
+                    pending = self.verify(&poller, pending).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_if_missing(&self, reader: &Reader, path: &ZnodePath) -> Result<(), Error> {
+        let revision = self.current();
+        if revision.tree.get(path).is_some() {
+            return Ok(());
+        }
+
+        let ancestors = revision.tree.missing_ancestors(path);
+        let missing = ancestors.into_iter().chain([path.clone()]);
+        missing.for_each(|path| reader.dirty.mark(path));
+        wait_until_applied(reader).await
+    }
+
+    /// Compares the stats of znodes with the mirror, and applies the differences. Returns the children that were created or deleted.
+    async fn verify(
+        &self,
+        poller: &Poller,
+        paths: Vec<ZnodePath>,
+    ) -> Result<Vec<ZnodePath>, Error> {
+        let outdated = poller.find_outdated(paths).await?;
+        if outdated.is_empty() {
+            return Ok(outdated);
+        }
+
+        let mut children = Vec::new();
+        for paths in outdated.chunks(MAX_LISTINGS_AT_ONCE) {
+            children.extend(self.mark_with_children(&poller.reader, paths).await?);
+        }
+
+        wait_until_applied(&poller.reader).await?;
+        Ok(children)
+    }
+
+    fn paths_to_verify(&self, top: &ZnodePath, poller: &Poller) -> Vec<ZnodePath> {
+        let tree = &self.current().tree;
+        let size = tree.get(top).map_or(0, |top| top.descendants());
+        let with_leaves = !poller.has_recursive_watch || size < MAX_VERIFIED_ZNODES;
+
+        let znodes = tree.subtree(top);
+        let verified = znodes.filter(|(_, znode)| with_leaves || znode.child_count() > 0);
+        verified.map(|(path, _)| path).collect()
+    }
+
+    /// Marks znodes and those of their children that were created or deleted. Returns these children.
+    async fn mark_with_children(
+        &self,
+        reader: &Reader,
+        paths: &[ZnodePath],
+    ) -> Result<Vec<ZnodePath>, Error> {
+        let without_watches = paths.iter().map(|path| (path.clone(), false));
+        let listings = reader.list(without_watches.collect()).await?;
+        let tree = &self.current().tree;
+
+        let mut children = Vec::new();
+        for listing in listings {
+            if let Some((names, directory)) = listing.names.as_ref().zip(tree.get(&listing.path)) {
+                let names: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+                let different = different_children(&listing.path, directory, &names);
+
+                reader.dirty.mark_listed(different.clone());
+                children.extend(different);
+            }
+            reader.dirty.mark(listing.path);
+        }
+
+        Ok(children)
+    }
+}
+
+async fn wait_until_applied(reader: &Reader) -> Result<(), Error> {
+    let waiting = timeout(APPLY_TIMEOUT, wait_until(reader, is_applied(reader)));
+    waiting.await.map_err(|_| Error::NoAnswer)?
+}
+
+/// The condition that the paths that are dirty now were read and published.
+fn is_applied(reader: &Reader) -> impl Fn() -> bool {
+    let now = Instant::now();
+    move || reader.dirty.unapplied_since().is_none_or(|at| at > now)
+}
+
+/// Polls, so that events and reads cost nothing extra while nobody waits.
+async fn wait_until(reader: &Reader, condition: impl Fn() -> bool) -> Result<(), Error> {
+    let polling = async {
+        while !condition() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+
+    tokio::select! {
+        biased;
+        error = reader.dirty.incomplete() => Err(error),
+        () = polling => Ok(()),
+    }
+}
