@@ -27,6 +27,8 @@ pub struct Options {
     pub admin: Option<AdminUrl>,
     /// Whether session details may be queried with `cons`, `dump` and `wchp`.
     pub four_letter_words: bool,
+    /// Whether members are also queried at the addresses in `/zookeeper/config`, and not only at those of the connect string.
+    pub learn_addresses: bool,
     /// When waiting and holding become findings.
     pub thresholds: Thresholds,
     /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces them.
@@ -141,6 +143,7 @@ impl Options {
             },
             admin: None,
             four_letter_words: false,
+            learn_addresses: true,
             thresholds: Thresholds::default(),
             declarations: Arc::default(),
             journal_events: 100,

@@ -31,6 +31,7 @@ pub struct Cluster {
     /// The address of each server's AdminServer. `None` if the console must not use it.
     pub admin: Option<AdminUrl>,
     pub four_letter_words: bool,
+    pub learn_addresses: bool,
 }
 
 const MIB: usize = 1024 * 1024;
@@ -46,6 +47,7 @@ impl Config {
             read_rate: cluster.read_rate,
             admin: cluster.admin.clone(),
             four_letter_words: cluster.four_letter_words,
+            learn_addresses: cluster.learn_addresses,
             thresholds: self.thresholds,
             declarations,
             journal_events: self.limits.journal_events,
@@ -71,6 +73,7 @@ pub(super) struct ClusterTable {
     adaptive_rate: bool,
     admin: String,
     four_letter_words: bool,
+    learn_addresses: bool,
     environment: Option<String>,
     colour: Option<Colour>,
     production: bool,
@@ -123,6 +126,7 @@ impl Default for ClusterTable {
             adaptive_rate: true,
             admin: AdminUrl::DEFAULT.to_owned(),
             four_letter_words: true,
+            learn_addresses: true,
             environment: None,
             colour: None,
             production: false,
@@ -258,6 +262,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         action_access,
         admin,
         four_letter_words: table.four_letter_words,
+        learn_addresses: table.learn_addresses,
         session_timeout: Duration::from_millis(table.session_timeout_ms),
         read_rate: ReadRate {
             requests_per_second: positive("requests_per_second", table.requests_per_second)?,

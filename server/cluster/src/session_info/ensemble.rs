@@ -75,7 +75,11 @@ impl PolledEnsemble {
         } else {
             &[]
         };
-        let targets = Targets::find(&self.options.access.connect, members).await;
+        let mut targets = Targets::find(&self.options.access.connect, members).await;
+        if !self.options.learn_addresses {
+            targets.drop_learned(members);
+        }
+
         self.set_targets(targets);
         self.membership = membership;
     }

@@ -152,6 +152,19 @@ impl Targets {
         Self::combine(connect, members, &addresses)
     }
 
+    /// Leaves the members that the connect string lacks without an address.
+    pub(super) fn drop_learned(&mut self, members: &[Member]) {
+        self.addressed.retain(|target| {
+            let (Origin::Learned(id) | Origin::GuessedPort(id)) = target.origin else {
+                return true;
+            };
+
+            let member = members.iter().find(|member| member.id == id);
+            self.unaddressed.extend(member.cloned());
+            false
+        });
+    }
+
     fn combine(connect: &ConnectString, members: &[Member], addresses: &Addresses) -> Self {
         let mut targets = Self::configured(connect);
         let Some(first) = connect.servers().next() else {

@@ -507,9 +507,16 @@ impl SessionHandle {
         RequestLimit::new(self.software.kind, self.options.connect.chroot())
     }
 
-    /// The data of `/zookeeper/config`, also with a chroot. Servers before 3.5 answer [`Error::NoNode`].
+    /// The data of `/zookeeper/config`, also with a chroot. It is [`Error::NoNode`] before 3.5, and empty for a standalone server.
+    /// There a client may have written it, and must not choose the addresses that the console contacts.
     pub(crate) async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
-        Ok(with_timeout(self.client.get_config()).await?.0)
+        let (config, _) = with_timeout(self.client.get_config()).await?;
+
+        match &*self.software {
+            software if software.predates_config_znode() => Err(Error::NoNode),
+            software if software.is_standalone => Ok(Vec::new()),
+            _ => Ok(config),
+        }
     }
 
     /// The names, in no particular order.

@@ -17,6 +17,15 @@ pub(crate) struct ServerSoftware {
     pub(crate) kind: ServerKind,
     /// Such as `3.8.0`.
     pub(crate) version: Option<String>,
+    pub(crate) is_standalone: bool,
+}
+
+impl ServerSoftware {
+    /// Before 3.5, `/zookeeper/config` is a znode like any other, which every client can create.
+    pub(crate) fn predates_config_znode(&self) -> bool {
+        let version = self.version.as_deref().unwrap_or_default();
+        self.kind == ServerKind::Old && !version.starts_with("3.5.")
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -85,6 +94,7 @@ fn parse_software(answer: &str) -> Option<ServerSoftware> {
     Some(ServerSoftware {
         kind,
         version: Some(version.to_owned()),
+        is_standalone: answer.lines().any(|line| line == "Mode: standalone"),
     })
 }
 
@@ -127,7 +137,8 @@ mod tests {
                 parse_software(&answer),
                 Some(ServerSoftware {
                     kind,
-                    version: Some(version.to_owned())
+                    version: Some(version.to_owned()),
+                    is_standalone: !name.contains("ensemble"),
                 })
             );
             assert_eq!(parse_requests(&answer), Some(requests), "{name}");
@@ -163,7 +174,8 @@ mod tests {
                 parse_software(line),
                 Some(ServerSoftware {
                     kind,
-                    version: Some(version.to_owned())
+                    version: Some(version.to_owned()),
+                    is_standalone: false,
                 })
             );
         }
