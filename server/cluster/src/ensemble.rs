@@ -21,6 +21,8 @@ use crate::options::Options;
 use crate::session_info::Sampler;
 use crate::zookeeper::Error;
 
+pub use quotas::{HardQuota, hard_quotas};
+
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after reading the quotas, for each request that it took.
@@ -106,7 +108,7 @@ impl EnsembleWatcher {
                 && let Ok(found) = quotas::read(&session.without_chroot(), chroot).await
             {
                 pause = INTERVAL.max(PAUSE_PER_QUOTA_REQUEST * found.requests);
-                self.0.lock().quotas = found.findings;
+                self.0.lock().quotas = found.findings();
             }
         }
     }

@@ -14,9 +14,11 @@ pub mod zookeeper;
 
 pub use cluster::{Cluster, Services};
 pub use demand::Demand;
-pub use ensemble::EnsembleWatcher;
+pub use ensemble::{EnsembleWatcher, HardQuota, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};
-pub use mirror::{ChangeReceiver, EarlierValues, Journal, Mirror, MirrorStats, Reader, Reread};
+pub use mirror::{
+    ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, Reader, Reread,
+};
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,

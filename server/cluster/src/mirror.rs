@@ -6,6 +6,7 @@
 mod catch_up;
 mod follower;
 mod health;
+mod identity;
 mod journal;
 mod listings;
 mod poller;
@@ -18,6 +19,7 @@ mod values;
 
 pub use catch_up::Reread;
 pub(crate) use follower::follow;
+pub use identity::Landmark;
 pub use journal::Journal;
 pub use reader::Reader;
 pub use store::{ChangeReceiver, Mirror, MirrorStats};

@@ -25,9 +25,61 @@ const LIMIT_KEYS: [(&str, QuotaUnit, bool); 4] = [
 
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    pub(super) findings: Vec<Finding>,
+    all: Vec<Quota>,
     /// How many requests it took to read them.
     pub(super) requests: u32,
+}
+
+#[derive(Debug)]
+struct Quota {
+    path: ZnodePath,
+    /// The data of `zookeeper_limits` and of `zookeeper_stats`.
+    limits: String,
+    usage: String,
+}
+
+/// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot see that setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HardQuota {
+    /// The top of the subtree that it counts, or the requested scope if it begins above that.
+    pub path: ZnodePath,
+    pub unit: QuotaUnit,
+    pub limit: u64,
+    pub used: u64,
+}
+
+/// The hard quotas that count znodes at or below `scope`. Unreadable ones are skipped.
+///
+/// # Errors
+/// Those of any request.
+pub async fn hard_quotas(
+    session: &SessionHandle,
+    scope: &ZnodePath,
+) -> Result<Vec<HardQuota>, Error> {
+    let root = ZnodePath::root();
+    let Some(top) = scope.rebased(&root, session.chroot()) else {
+        return Ok(Vec::new());
+    };
+    let quotas = read(&session.clone().without_chroot(), &top).await?;
+
+    let keys = LIMIT_KEYS.into_iter().filter(|(.., is_hard)| *is_hard);
+    let limits = keys.flat_map(|key| quotas.all.iter().map(move |quota| (quota, key)));
+    let hard_quota = |(quota, (key, unit, _)): (&Quota, _)| {
+        Some(HardQuota {
+            path: quota.path.rebased(&root, scope)?,
+            unit,
+            limit: value(&quota.limits, key)?,
+            used: used(&quota.usage, unit)?,
+        })
+    };
+    Ok(limits.filter_map(hard_quota).collect())
+}
+
+impl Quotas {
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let nearly_full = |quota: &Quota| finding(quota.path.clone(), &quota.limits, &quota.usage);
+        self.all.iter().filter_map(nearly_full).collect()
+    }
 }
 
 /// Reads the quotas that affect znodes below `chroot`, with a session that has no chroot. Unreadable ones are skipped.
@@ -49,9 +101,11 @@ pub(super) async fn read(session: &SessionHandle, chroot: &ZnodePath) -> Result<
             let usage = read_text(session, &directory, USAGE).await?;
 
             let path = visible_path(&subtree, chroot);
-            quotas
-                .findings
-                .extend(path.and_then(|path| finding(path, &limits, &usage)));
+            quotas.all.extend(path.map(|path| Quota {
+                path,
+                limits,
+                usage,
+            }));
             continue;
         }
 
@@ -108,13 +162,17 @@ fn value(text: &str, key: &str) -> Option<u64> {
     value.trim_end_matches('=').parse().ok()
 }
 
+fn used(usage: &str, unit: QuotaUnit) -> Option<u64> {
+    match unit {
+        QuotaUnit::Znodes => value(usage, "count"),
+        QuotaUnit::Bytes => value(usage, "bytes"),
+    }
+}
+
 /// About the fullest limit. Hard limits come first, because only they refuse writes.
 fn finding(path: ZnodePath, limits: &str, usage: &str) -> Option<Finding> {
     let nearly_full = LIMIT_KEYS.into_iter().filter_map(|(key, unit, is_hard)| {
-        let used = match unit {
-            QuotaUnit::Znodes => value(usage, "count")?,
-            QuotaUnit::Bytes => value(usage, "bytes")?,
-        };
+        let used = used(usage, unit)?;
         let limit = value(limits, key)?;
         let percent = used.saturating_mul(100).checked_div(limit)?;
         (percent >= WARN_PERCENT).then_some((is_hard, percent, limit, unit))

@@ -311,6 +311,11 @@ impl SessionHandle {
         self.relay.state.backlog.total()
     }
 
+    /// The root of the ensemble if the connect string names none.
+    pub fn chroot(&self) -> &ZnodePath {
+        self.options.connect.chroot()
+    }
+
     /// The same session, with paths from the root of the ensemble.
     pub(crate) fn without_chroot(self) -> Self {
         let (Ok(client) | Err(client)) = self.client.clone().chroot("/");

@@ -1,0 +1,134 @@
+//! Tells ensembles apart without writing to them. ZooKeeper has no identifier for an ensemble, and a cluster's name proves nothing.
+
+use zooscope_model::Tree;
+use zooscope_protocol::{Stat, ZnodePath, Zxid};
+
+use super::Mirror;
+use super::health::sync_server;
+use crate::zookeeper::{Error, SessionHandle};
+
+const MAX_OLD_LANDMARKS: usize = 4;
+const MAX_CANDIDATES: usize = 1_000;
+/// A leader can apply a transaction a moment later than its followers.
+const ZXID_ATTEMPTS: usize = 3;
+
+/// A znode that is unlikely to be deleted. Only its own ensemble has a znode with the same path, czxid and ctime, and so does one
+/// that was started from a copy of its files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Landmark {
+    /// Relative to the chroot.
+    pub path: ZnodePath,
+    pub stat: Stat,
+}
+
+impl Landmark {
+    pub fn is_in(&self, tree: &Tree) -> bool {
+        let znode = tree.get(&self.path);
+        znode.is_some_and(|znode| self.matches(znode.stat()))
+    }
+
+    fn matches(&self, stat: &Stat) -> bool {
+        (self.stat.czxid, self.stat.ctime) == (stat.czxid, stat.ctime)
+    }
+
+    /// `None` if `session` may not read it. `chroot` is that of the landmark's own cluster.
+    async fn is_seen_by(
+        &self,
+        session: &SessionHandle,
+        chroot: &ZnodePath,
+    ) -> Result<Option<bool>, Error> {
+        let Some(path) = self.path.rebased(&ZnodePath::root(), chroot) else {
+            return Ok(None);
+        };
+
+        match session.clone().without_chroot().stat(&path).await {
+            Ok(stat) => Ok(Some(stat.is_some_and(|stat| self.matches(&stat)))),
+            Err(Error::NoAuth) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Mirror {
+    /// The chroot, its oldest children, and `/zooscope`. Empty for a new ensemble, because ZooKeeper's own znodes have no czxid.
+    pub fn landmarks(&self) -> Vec<Landmark> {
+        let tree = &self.current().tree;
+        let landmark = |path: ZnodePath| {
+            let stat = *tree.get(&path)?.stat();
+            let is_lasting = stat.is_known() && stat.czxid != Zxid(0) && stat.owner().is_none();
+            is_lasting.then_some(Landmark { path, stat })
+        };
+        let child = |name: &str| landmark(ZnodePath::root().child(name).ok()?);
+
+        let names = tree.root().children().map(|(name, _)| name);
+        let names = names.filter(|name| *name != "zooscope");
+        let mut landmarks: Vec<_> = names.take(MAX_CANDIDATES).filter_map(child).collect();
+        landmarks.sort_by_key(|landmark| landmark.stat.czxid);
+        landmarks.truncate(MAX_OLD_LANDMARKS);
+
+        landmarks.extend(landmark(ZnodePath::root()));
+        landmarks.extend(child("zooscope"));
+        landmarks
+    }
+
+    /// `false` only with evidence that the other mirror follows another ensemble. Takes a few requests to each.
+    pub async fn may_share_ensemble(&self, other: &Self) -> bool {
+        let Some((own, others)) = self.session().zip(other.session()) else {
+            return true;
+        };
+
+        let is_different = async {
+            Ok::<_, Error>(
+                has_other_transactions(&own, &others).await?
+                    || self.has_own_landmark(&own, &others).await?
+                    || other.has_own_landmark(&others, &own).await?,
+            )
+        };
+        is_different.await != Ok(true)
+    }
+
+    /// Whether a landmark still exists that the other session does not find.
+    async fn has_own_landmark(
+        &self,
+        own: &SessionHandle,
+        others: &SessionHandle,
+    ) -> Result<bool, Error> {
+        let landmarks = self.landmarks();
+        sync_server(others).await?;
+
+        for landmark in landmarks {
+            if landmark.is_seen_by(others, own.chroot()).await? == Some(false) {
+                sync_server(own).await?;
+                if landmark.is_seen_by(own, own.chroot()).await? == Some(true) {
+                    return Ok(true);
+                }
+            }
+        }
+
+        Ok(false)
+    }
+}
+
+/// In one ensemble, a zxid lies between one that was read before it and one that was read after it. This also tells apart two
+/// ensembles that were started from the same files.
+async fn has_other_transactions(
+    own: &SessionHandle,
+    others: &SessionHandle,
+) -> Result<bool, Error> {
+    for _ in 0..ZXID_ATTEMPTS {
+        let mut zxids = Vec::new();
+        for session in [own, others, own] {
+            // Unlike `sync_server`, this fails on a read-only server, which may be far behind.
+            session.sync().await?;
+            zxids.push(session.last_zxid());
+        }
+
+        // After an election, only the leader reports the new epoch until its first transaction.
+        let has_new_epoch = zxids.iter().any(|zxid| zxid.0 as u32 == 0);
+        if has_new_epoch || zxids.is_sorted() {
+            return Ok(false);
+        }
+    }
+
+    Ok(true)
+}
