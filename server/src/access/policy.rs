@@ -241,8 +241,14 @@ impl Policy {
             .iter()
             .filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
 
+        // The quota of a subtree has its path, its number of znodes and its size.
+        let quota = |pattern: PathPattern| {
+            PathPattern::parse(format!("/zookeeper/quota{pattern}").trim_end_matches('/')).ok()
+        };
+        let quotas = denied(Permission::View).filter_map(quota);
+
         Visibility {
-            hidden: denied(Permission::View).collect(),
+            hidden: denied(Permission::View).chain(quotas).collect(),
             masked: masks
                 .map(|mask| mask.path.clone())
                 .chain(denied(Permission::Data))
