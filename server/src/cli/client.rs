@@ -217,6 +217,17 @@ impl Client {
         };
         let config = Config::load_for_reading(&source)?.into_files()?;
 
+        let has_rules = |config: Config| {
+            !config
+                .policy
+                .is_unrestricted(zooscope_protocol::Role::Viewer)
+        };
+        if flags.config.is_some() && Config::load_for_files(&source).is_ok_and(has_rules) {
+            note!(
+                "The output includes the znodes and data that the configuration hides. Only `log` and `open` follow its rules."
+            );
+        }
+
         Self::start_console(config, Some(files), zooscope::open::CLUSTER, None).await
     }
 
