@@ -10,6 +10,7 @@ use zooscope_protocol::api::{
     PermissionsBody, Problem, RecipesBody, Requirements, SignInSession, StepUpRequest, UserBody,
     ZnodeValue,
 };
+use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
 use zooscope_protocol::files::ChangePage;
 use zooscope_protocol::history::{
@@ -86,7 +87,7 @@ pub(crate) async fn clusters() -> Result<Vec<String>> {
 
 pub(crate) const FIRST_DATA_BYTES: usize = 256 * 1024;
 /// Larger data can only be downloaded.
-pub(crate) const MAX_DATA_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_DATA_BYTES: usize = 16 * 1024 * 1024;
 
 pub(crate) async fn node(
     cluster: &str,
@@ -159,10 +160,10 @@ pub(crate) fn saved_url(cluster: &str, key: &str, id: &str) -> String {
     ))
 }
 
-pub(crate) async fn upload(cluster: &str, file: &web_sys::File) -> Result<Upload> {
+pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
     let url = format!("{}/uploads", cluster_url(cluster));
     let body = Body {
-        content: file.into(),
+        content,
         media_type: "application/octet-stream",
     };
 
@@ -427,6 +428,14 @@ pub(crate) struct StoredPlan {
 /// For the owner of the operation, and for approvers.
 pub(crate) async fn stored_plan(cluster: &str, id: &str) -> Result<StoredPlan> {
     get(&plan_url(cluster, id)).await
+}
+
+pub(crate) async fn planned_changes(cluster: &str, id: &str, after: u32) -> Result<PlannedChanges> {
+    get(&format!("{}/changes?after={after}", plan_url(cluster, id))).await
+}
+
+pub(crate) async fn change_content(cluster: &str, id: &str, index: u32) -> Result<ChangeContent> {
+    get(&format!("{}/change?index={index}", plan_url(cluster, id))).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -61,6 +61,8 @@ pub struct Actions {
     /// By cluster. They are not redacted, because hidden znodes and masked data decide who holds a lock.
     mirrors: HashMap<String, Mirror>,
     store: Arc<Store>,
+    /// Held from the check that a job overlaps no running one until it runs itself.
+    job_start: tokio::sync::Mutex<()>,
 }
 
 /// Plans and executes the actions of one caller in one cluster.
@@ -94,6 +96,7 @@ impl Actions {
             app,
             mirrors,
             store: Arc::default(),
+            job_start: tokio::sync::Mutex::default(),
         }
     }
 

@@ -39,7 +39,7 @@ use crate::access::{Authenticator, Authorizer, Permission, Principal, Visibility
 use crate::audit::AuditLog;
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
-use crate::quota::Quota;
+use crate::quota::SharedQuota;
 use crate::recipes::Recipes;
 use crate::uploads::Uploads;
 
@@ -62,12 +62,12 @@ pub struct AppState {
     /// Part of the digest of each plan.
     pub digest_key: Secret,
     /// The running exports of znodes.
-    pub exports: Quota<()>,
-    pub comparisons: Quota<()>,
-    pub running_uploads: Quota<()>,
+    pub exports: SharedQuota,
+    pub comparisons: SharedQuota,
+    pub running_uploads: SharedQuota,
     pub uploads: Uploads,
     /// The running searches by user. The key `""` counts all users.
-    pub searches: Quota<String>,
+    pub searches: SharedQuota,
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
     pub tasks: TaskTracker,
@@ -303,12 +303,10 @@ impl VisibleCluster {
         Some(files.history().certainty(position))
     }
 
-    /// Keeps the password hashes in ACLs, for code that only compares them.
-    pub(crate) fn with_password_hashes(self) -> Self {
-        Self {
-            role: Role::Admin,
-            ..self
-        }
+    /// The last transaction of [`Self::revision`]. `None` unless the cluster shows a data directory.
+    pub fn shown_zxid(&self) -> Option<zooscope_protocol::Zxid> {
+        let (files, position) = self.files()?;
+        Some(files.history().step(position).zxid)
     }
 
     /// The revision at a time in the past, or the newest one.
@@ -610,7 +608,10 @@ impl VisibleCluster {
         };
 
         // Incidents outlive the recording, and an outage is a gap in it.
-        let revision = self.revision_at(Some(at)).await.ok();
+        let revision = match self.gap_at(at) {
+            Some(_) => None,
+            None => self.revision_at(Some(at)).await.ok(),
+        };
         let causes = revision.map(|revision| revision.get(&CausesQuery));
         Problems::past(causes, self.incidents(), at)
     }

@@ -2,8 +2,10 @@
 
 mod actions;
 mod client;
+mod completeness;
 mod ensemble;
 mod files;
+mod folder;
 mod jobs;
 mod lock_argument;
 pub(crate) mod log;
@@ -26,6 +28,7 @@ use zooscope_system::error_chain;
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags, hide_direct_flags};
+use self::completeness::CompletenessFlag;
 use self::ensemble::EnsembleFlags;
 use self::files::{FilesFlags, Lookback};
 use self::lock_argument::LockArgument;
@@ -75,15 +78,15 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
-    /// Save a znode and everything below it in a file.
+    /// Save a znode and everything below it in a file. Exits with 4 if the file lacks some.
     Export(ExportFlags),
     /// Compare a subtree or an export with a subtree. Exits with 3 unless they are the same.
     Diff(DiffFlags),
-    /// Create the znodes of an export. Needs a running console.
+    /// Create the znodes of an export or a folder. Exits with 4 if some are left out. Needs a running console.
     Import(ImportFlags),
-    /// Copy, move or rename a subtree, also between clusters. Needs a running console.
+    /// Copy, move or rename a subtree, also between clusters. Exits with 4 if znodes are left out. Needs a running console.
     Copy(CopyFlags),
-    /// Undo an action or a job. Needs a running console.
+    /// Undo an action or a job. Exits with 4 if znodes are left out. Needs a running console.
     Undo {
         /// The ID of the action in the audit log.
         #[arg(required_unless_present = "job")]
@@ -91,6 +94,8 @@ pub(crate) enum Command {
         /// The digest of a job, as `import` and `copy` print it.
         #[arg(long, value_name = "DIGEST", conflicts_with = "audit_id")]
         job: Option<String>,
+        #[command(flatten)]
+        completeness: CompletenessFlag,
         #[command(flatten)]
         flags: ActionFlags,
     },
@@ -216,6 +221,14 @@ impl Failure {
             refusal: None,
         }
     }
+
+    /// The command has done its work, except for some znodes.
+    fn incomplete(message: impl std::fmt::Display) -> Self {
+        Self {
+            exit_code: 4,
+            ..Self::runtime(format!("{message}; --allow-incomplete accepts this"))
+        }
+    }
 }
 
 impl From<config::Error> for Failure {
@@ -259,8 +272,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Undo {
             audit_id,
             job,
+            completeness,
             flags,
-        } => return actions::undo(audit_id, job, &flags).await,
+        } => return actions::undo(audit_id, job, completeness, &flags).await,
     };
     let (flags, lookback) = match &view {
         ViewCommand::Locks(flags)

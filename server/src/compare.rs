@@ -3,14 +3,14 @@
 //! Names and data come from one revision of each mirror. Only long data and ACLs are read from ZooKeeper.
 
 use std::collections::HashSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::sync::mpsc;
 use zooscope_cluster::zookeeper::Error;
 use zooscope_model::views::TreeQuery;
-use zooscope_model::{
-    EqualZnodes, ListedZnode, Subtree, Tree, TreeComparison, Znode, compare_trees,
-};
+use zooscope_model::{EqualZnodes, ListedZnode, Subtree, Tree, Znode, compare_trees};
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::refusal::{FileRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::compare::{
@@ -22,11 +22,18 @@ use zooscope_protocol::{AclEntry, Refusal, Role, ZnodePath};
 
 use crate::access::visibility::redact_acl;
 use crate::app::{ClusterContext, VisibleCluster, read_refusal};
+use crate::quota::SharedPermit;
 use crate::tree_file::TreeFile;
 
 /// By default, larger exports and comparisons have no ACLs, because each ACL needs a request.
 pub const MAX_DEFAULT_ACLS: u64 = 10_000;
 const MAX_CONCURRENT_READS: usize = 32;
+/// The znodes of the trees are passed on in chunks of about this size.
+const CHUNK_BYTES: usize = 64 * 1024;
+/// The paths that a comparison keeps may take this much, and `PATH_BYTES_PER_ZNODE` for each. Trees store only names, so a long name
+/// high up would take its length again for each descendant.
+const SPARE_PATH_BYTES: usize = 16 * 1024 * 1024;
+const PATH_BYTES_PER_ZNODE: usize = 256;
 
 /// The source or the target of a comparison.
 #[derive(Debug)]
@@ -45,10 +52,24 @@ pub struct Side {
 pub struct Compared {
     pub source: Side,
     pub target: Side,
-    /// With the paths in the target, depth first, parents first.
+    /// Those that were asked for, with the paths in the target, depth first, parents first.
     pub differences: Vec<ZnodeDifference>,
+    /// The number of all differences.
+    total: usize,
     pub counts: ComparisonCounts,
     pub acls_compared: bool,
+    _permit: SharedPermit,
+}
+
+/// The differences that a comparison keeps in memory. It counts all.
+#[derive(Debug, Clone, Copy)]
+pub enum Kept {
+    Page {
+        after: usize,
+        limit: usize,
+    },
+    /// The comparison fails if their paths are unusually long.
+    All,
 }
 
 /// The answer to a question about one aspect of a znode.
@@ -70,43 +91,53 @@ pub async fn compare(
     source: &TreeSource,
     target: &ZnodePath,
     with_acls: Option<bool>,
+    kept: Kept,
 ) -> Result<Compared, Refusal> {
-    let (mut source, mut target) = open_sides(context, source, target).await?;
-
-    // With a file, the result would confirm a guessed password hash.
-    if source.file.is_none() {
-        for side in [&mut source, &mut target] {
-            side.reader = side.reader.take().map(VisibleCluster::with_password_hashes);
-        }
-    }
+    let permit = context.app.comparisons.acquire(&context.principal);
+    let permit = permit.ok_or(FileRefusal::TooManyComparisons)?;
+    let (source, target) = open_sides(context, source, target).await?;
 
     let is_small = source.size().min(target.size()) <= MAX_DEFAULT_ACLS;
     let has_acls = source.file.as_ref().is_none_or(|file| file.has_acls);
     let acls_compared = has_acls && with_acls.unwrap_or(is_small);
 
-    let TreeComparison { listed, same } =
-        compare_in_memory(&source, &target, acls_compared).await?;
-    let mut counts = ComparisonCounts {
-        same,
-        ..ComparisonCounts::default()
-    };
-
-    let mut differences = Vec::new();
-    let mut listed = stream::iter(listed)
+    let (sender, mut chunks) = mpsc::channel(1);
+    let walk = compare_in_memory(&source, &target, acls_compared, sender);
+    let mut listed = stream::poll_fn(move |waker| chunks.poll_recv(waker))
+        .flat_map(stream::iter)
         .map(|znode| complete(&source, &target, znode, acls_compared))
         .buffered(MAX_CONCURRENT_READS);
+
+    let mut counts = ComparisonCounts::default();
+    let mut differences = Vec::new();
+    let mut total = 0;
+    let mut path_bytes = 0;
     while let Some(znode) = listed.try_next().await? {
         *counter(&mut counts, znode.kind) += 1;
-        differences.extend(znode.into_difference());
+        let Some(difference) = znode.into_difference() else {
+            continue;
+        };
+
+        if kept.includes(total) {
+            path_bytes += difference.path.as_str().len();
+            differences.push(difference);
+        }
+        if path_bytes > SPARE_PATH_BYTES + PATH_BYTES_PER_ZNODE * differences.len() {
+            return Err(TreeRefusal::PathsTooLong.into());
+        }
+        total += 1;
     }
     drop(listed);
 
+    counts.same += walk.await?;
     Ok(Compared {
         source,
         target,
         differences,
+        total,
         counts,
         acls_compared,
+        _permit: permit,
     })
 }
 
@@ -129,20 +160,26 @@ pub async fn compare_znode(
     })
 }
 
+impl Kept {
+    fn includes(self, index: usize) -> bool {
+        match self {
+            Self::Page { after, limit } => (after..after.saturating_add(limit)).contains(&index),
+            Self::All => true,
+        }
+    }
+}
+
 impl Compared {
-    /// Up to `limit` differences, after skipping `after` of them.
+    /// The first `limit` of the kept differences. `after` differences come before them.
     pub fn page(&self, after: usize, limit: usize) -> Comparison {
-        let items = self.differences.iter().skip(after).take(limit);
         let end = after.saturating_add(limit);
 
         Comparison {
             source_path: self.source.top.clone(),
             counts: self.counts,
             acls_compared: self.acls_compared,
-            items: items.cloned().collect(),
-            next: u32::try_from(end)
-                .ok()
-                .filter(|_| end < self.differences.len()),
+            items: self.differences.iter().take(limit).cloned().collect(),
+            next: u32::try_from(end).ok().filter(|_| end < self.total),
         }
     }
 }
@@ -184,11 +221,13 @@ async fn open_sides(
     Ok((source, target))
 }
 
-async fn compare_in_memory(
+/// Starts to send the listed znodes, until the receiver is dropped. The result is the number of the others.
+fn compare_in_memory(
     source: &Side,
     target: &Side,
     with_acls: bool,
-) -> Result<TreeComparison, Refusal> {
+    chunks: mpsc::Sender<Vec<ListedZnode>>,
+) -> impl Future<Output = Result<u64, Refusal>> + use<> {
     let sides = [source, target].map(|side| (side.tree.clone(), side.top.clone()));
     let equal = if with_acls {
         EqualZnodes::All
@@ -196,19 +235,40 @@ async fn compare_in_memory(
         EqualZnodes::Truncated
     };
 
-    let comparison = tokio::task::spawn_blocking(move || {
+    let walk = tokio::task::spawn_blocking(move || {
         let [source, target] = sides.each_ref().map(|(tree, top)| Subtree { tree, top });
-        compare_trees(source, target, equal)
-    });
-    let comparison = comparison.await.map_err(|error| {
-        tracing::error!(%error, "cannot compare two trees");
-        RequestRefusal::InternalError
-    })?;
+        let mut chunk = Vec::new();
+        let mut bytes = 0;
 
-    comparison.map_err(|error| {
-        let error = Verbatim::new(error.to_string());
-        RequestRefusal::InvalidPath { error }.into()
-    })
+        let same = compare_trees(source, target, equal, &mut |znode| {
+            bytes += size_of_val(&znode) + znode.path.as_str().len();
+            chunk.push(znode);
+            if bytes < CHUNK_BYTES {
+                return ControlFlow::Continue(());
+            }
+
+            bytes = 0;
+            match chunks.blocking_send(std::mem::take(&mut chunk)) {
+                Ok(()) => ControlFlow::Continue(()),
+                Err(_) => ControlFlow::Break(()),
+            }
+        });
+
+        chunks.blocking_send(chunk).ok();
+        same
+    });
+
+    async {
+        let same = walk.await.map_err(|error| {
+            tracing::error!(%error, "cannot compare two trees");
+            RequestRefusal::InternalError
+        })?;
+
+        same.map_err(|error| {
+            let error = Verbatim::new(error.to_string());
+            RequestRefusal::InvalidPath { error }.into()
+        })
+    }
 }
 
 /// Adds what the trees don't show: the rest of long data, and the ACLs.
@@ -218,7 +278,10 @@ async fn complete(
     listed: ListedZnode,
     with_acls: bool,
 ) -> Result<ListedZnode, Refusal> {
-    if !matches!(listed.kind, None | Some(DifferenceKind::Data)) {
+    if !matches!(
+        listed.kind,
+        None | Some(DifferenceKind::Data | DifferenceKind::Counter)
+    ) {
         return Ok(listed);
     }
 
@@ -229,8 +292,8 @@ async fn complete(
 
     let data = match listed.kind {
         _ if is_placeholder => Verdict::Same,
-        Some(_) => Verdict::Different,
-        None => match tokio::try_join!(source.data(&source_path), target.data(&path))? {
+        Some(DifferenceKind::Data) => Verdict::Different,
+        _ => match tokio::try_join!(source.data(&source_path), target.data(&path))? {
             (Some(left), Some(right)) if left == right => Verdict::Same,
             (Some(_), Some(_)) => Verdict::Different,
             _ => Verdict::Unknown,
@@ -248,7 +311,9 @@ async fn complete(
     };
 
     let kind = match (data, acl) {
-        (Verdict::Same, Verdict::Same) => None,
+        (Verdict::Same, Verdict::Same) => {
+            listed.kind.filter(|kind| *kind == DifferenceKind::Counter)
+        }
         (Verdict::Different, Verdict::Different) => Some(DifferenceKind::DataAndAcl),
         (Verdict::Different, _) => Some(DifferenceKind::Data),
         (Verdict::Same, Verdict::Different) => Some(DifferenceKind::Acl),
@@ -257,7 +322,7 @@ async fn complete(
     Ok(ListedZnode { path, kind })
 }
 
-/// The order of the entries has no effect in ZooKeeper.
+/// The order of the entries has no effect in ZooKeeper. Only administrators get password hashes, so others cannot confirm a guess.
 fn compare_acls(source: &[AclEntry], target: &[AclEntry]) -> Verdict {
     let without_hashes = |acl: &[AclEntry]| {
         let mut acl = acl.to_vec();
@@ -293,6 +358,7 @@ fn counter(counts: &mut ComparisonCounts, kind: Option<DifferenceKind>) -> &mut 
         Some(DifferenceKind::Data | DifferenceKind::Acl | DifferenceKind::DataAndAcl) => {
             &mut counts.different
         }
+        Some(DifferenceKind::Counter) => &mut counts.lower_counter,
         Some(DifferenceKind::Unknown) => &mut counts.unknown,
     }
 }
@@ -325,7 +391,7 @@ impl Side {
     fn of_upload(context: &ClusterContext, id: &str) -> Result<Self, Refusal> {
         let ClusterContext { app, principal, .. } = context;
 
-        // An approver must see the file, but it may have data from any cluster.
+        // A file may have data from any cluster.
         let sees_all =
             principal.role == Role::Admin && app.authorizer.policy().is_unrestricted(Role::Admin);
         let owner = (!sees_all).then_some(principal.subject.as_str());

@@ -369,6 +369,16 @@ fn action_routes() -> Routes {
             plans::get,
             "Get an operation",
         )
+        .get(
+            "/clusters/{cluster}/plans/{id}/changes",
+            plans::changes,
+            "List the changes of a job on trees",
+        )
+        .get(
+            "/clusters/{cluster}/plans/{id}/change",
+            plans::change,
+            "Get the data that a job will write",
+        )
         .post(
             "/clusters/{cluster}/plans/{id}/execute",
             plans::execute,

@@ -1,10 +1,13 @@
-//! Limits how many connections or streams one user or address has open at once.
+//! Limits how many connections, streams or requests one user or address has open at once.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use zooscope_protocol::AuthMode;
+
+use crate::access::Principal;
 
 /// Counts open permits by key. Clones share the counts.
 #[derive(Debug, Clone)]
@@ -39,6 +42,27 @@ impl<K: Clone + Eq + Hash> Quota<K> {
             quota: self.clone(),
             key,
         })
+    }
+}
+
+/// Limits expensive requests in total and for each user, so that one user cannot take all.
+#[derive(Debug, Default, Clone)]
+pub struct SharedQuota(Quota<Option<String>>);
+
+/// Counts until it is dropped.
+pub type SharedPermit = [Permit<Option<String>>; 2];
+
+impl SharedQuota {
+    const MAX_OPEN: usize = 4;
+    const MAX_OPEN_PER_USER: usize = 2;
+
+    /// Without authentication, all callers are one user, so only the total is limited.
+    pub fn acquire(&self, principal: &Principal) -> Option<SharedPermit> {
+        let is_signed_in = principal.mode != AuthMode::None;
+        let user = is_signed_in.then(|| Some(principal.subject.clone()));
+
+        let own = self.0.acquire(user, Self::MAX_OPEN_PER_USER)?;
+        Some([own, self.0.acquire(Some(None), Self::MAX_OPEN)?])
     }
 }
 

@@ -1,7 +1,9 @@
-//! Subtrees as files. The console writes the format `zooscope.tree.1`, and also reads the exports of ZooNavigator.
+//! Subtrees as files. The console writes the format `zooscope.tree.1`, and also reads those of ZooNavigator, zkui and zk-shell.
 //!
 //! A file is gzip-compressed JSON lines: a header, one line for each znode with parents first, and a trailer with a checksum.
 
+mod flat;
+mod foreign;
 mod format;
 mod reader;
 mod zoonavigator;
@@ -11,9 +13,10 @@ use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 use zooscope_model::{Tree, Znode};
+use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
 
-pub use format::{FileWriter, Header, Omission, ZnodeLine};
+pub use format::{FileWriter, Header, LeftOut, Omission, Trailer, ZnodeLine};
 pub use reader::{MAX_FILE_BYTES, read};
 
 /// A file that was read completely and has no errors.
@@ -24,16 +27,28 @@ pub struct TreeFile {
     /// Of a stat, only `data_length`, `ephemeral_owner` and `children_created()` are those of the original znode.
     pub tree: Tree,
     pub top: ZnodePath,
-    /// The cluster that was exported. `None` for ZooNavigator.
+    /// The cluster that was exported. `None` for other tools.
     pub cluster: Option<String>,
     pub exported_at: Option<Timestamp>,
     pub has_acls: bool,
+    /// Set if it was exported from a data directory.
+    pub certainty: Option<Certainty>,
+    /// Whether its format shows ephemeral znodes as persistent.
+    pub may_have_ephemerals: bool,
+    /// Set if a file of another tool has any. In `tree` they are ephemeral.
+    pub lock_members: Option<LockMembers>,
     /// The data that is too long for the tree. The `czxid` of a znode is its number in the file, starting at 1.
     long_data: HashMap<Zxid, Arc<[u8]>>,
     /// In the order of the file.
     acls: Vec<Option<Arc<[AclEntry]>>>,
     /// Its share of the memory for uploads, which stays in use while a plan refers to the file.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
+}
+
+#[derive(Debug, Clone)]
+pub struct LockMembers {
+    pub count: u32,
+    pub first_lock: ZnodePath,
 }
 
 impl TreeFile {

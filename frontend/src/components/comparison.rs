@@ -1,10 +1,10 @@
 //! The differences between a source tree and a target subtree, for the Compare page and for plans.
 
 use leptos::prelude::*;
-use zooscope_protocol::AclEntry;
 use zooscope_protocol::compare::{
     ComparedZnode, Comparison, DifferenceKind, ZnodeContent, ZnodeDifference,
 };
+use zooscope_protocol::{AclEntry, ZnodePath};
 
 use crate::api::{self, ComparedTrees};
 use crate::components::{
@@ -12,36 +12,40 @@ use crate::components::{
     path_text, skeleton, when,
 };
 use crate::format::format_number;
-use crate::state::{Load, use_fetch};
+use crate::state::{Fetch, Load, use_fetch};
 use crate::text;
 
 /// The totals, and a row for each difference of the page.
 pub(crate) fn comparison_view(trees: ComparedTrees, comparison: &Comparison) -> AnyView {
-    let counts = comparison.counts;
-    let total = |name, count: u64| figure(name, None, format_number(count));
-    let unknown = (counts.unknown > 0).then(|| total("Not comparable", counts.unknown));
-
     let trees = StoredValue::new(trees);
     let rows = comparison.items.iter();
     let rows = rows.map(|difference| difference_row(trees, difference));
 
+    view! { <div class="comparison">{comparison_totals(comparison)} {rows.collect_view()}</div> }
+        .into_any()
+}
+
+pub(crate) fn comparison_totals(comparison: &Comparison) -> AnyView {
+    let counts = comparison.counts;
+    let total = |name, count: u64| figure(name, None, format_number(count));
+    let if_any = |name, count| (count > 0).then(|| total(name, count));
+
     view! {
-        <div class="comparison" data-testid="comparison">
+        <div data-testid="comparison">
             <dl class="figures">
                 {total("Only in source", counts.only_in_source)}
                 {total("Different", counts.different)}
                 {total("Only in target", counts.only_in_target)}
                 {total("Same", counts.same)}
-                {unknown}
+                {if_any("Lower counter", counts.lower_counter)}
+                {if_any("Not comparable", counts.unknown)}
             </dl>
             {(!comparison.acls_compared).then(|| footnote("ACLs were not compared."))}
-            {rows.collect_view()}
         </div>
     }
     .into_any()
 }
 
-/// Loads both sides of the znode when it is opened.
 fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifference) -> AnyView {
     let label = match difference.kind {
         DifferenceKind::OnlyInSource => "only in source",
@@ -49,13 +53,42 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
         DifferenceKind::Data => "different data",
         DifferenceKind::Acl => "different ACL",
         DifferenceKind::DataAndAcl => "different data and ACL",
+        DifferenceKind::Counter => "lower sequence counter",
         DifferenceKind::Unknown => "masked or unreadable",
     };
 
     let path = difference.path.to_string();
+    let is_counter = difference.kind == DifferenceKind::Counter;
+    znode_row(&difference.path, label.to_owned(), move || {
+        if is_counter {
+            return footnote(
+                "New sequential children get lower numbers in the target. A copy raises the counter.",
+            );
+        }
+
+        let path = path.clone();
+        let znode = use_fetch(
+            || Some(()),
+            move |()| api::compared_znode(trees.get_value(), path.clone()),
+        );
+        loaded(znode, |znode: &ComparedZnode| {
+            znode_diff(
+                znode.target.as_ref(),
+                znode.source.as_ref(),
+                "Data (− target, + source)",
+            )
+        })
+    })
+}
+
+/// `content` is called when the row is opened for the first time.
+pub(crate) fn znode_row(
+    path: &ZnodePath,
+    label: String,
+    content: impl Fn() -> AnyView + Send + Sync + 'static,
+) -> AnyView {
+    let path = path.to_string();
     let was_opened = RwSignal::new(false);
-    let loaded_path = path.clone();
-    let sides = move || znode_sides(trees.get_value(), loaded_path.clone());
 
     view! {
         <details class="difference" data-testid="difference" data-path=path.clone() on:toggle=move |_| was_opened.set(true)>
@@ -64,56 +97,55 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
                 <span class="mono grow">{path_text(&path)}</span>
                 <span class="soft">{label}</span>
             </summary>
-            {when(move || was_opened.get(), sides)}
+            {when(move || was_opened.get(), content)}
         </details>
     }
     .into_any()
 }
 
-fn znode_sides(trees: ComparedTrees, path: String) -> AnyView {
-    let znode = use_fetch(
-        || Some(()),
-        move |()| api::compared_znode(trees.clone(), path.clone()),
-    );
-
+/// A skeleton until the value is there, or the error.
+pub(crate) fn loaded<T: Send + Sync + 'static>(
+    fetch: Fetch<T>,
+    show: impl Fn(&T) -> AnyView + Send + Sync + 'static,
+) -> AnyView {
     dynamic(move || {
-        znode.with(|load| match load {
+        fetch.with(|load| match load {
             Load::Pending => skeleton(2),
             Load::Failed(error) => error_message(&error.message()).into_any(),
-            Load::Ready(znode) => znode_diff(znode),
+            Load::Ready(value) => show(value),
         })
     })
     .into_any()
 }
 
-fn znode_diff(znode: &ComparedZnode) -> AnyView {
-    let source = znode.source.as_ref();
-    let target = znode.target.as_ref();
-    let has_both = source.is_some() && target.is_some();
-    let sides = || source.into_iter().chain(target);
+/// `title` is that of the data if the znode has both sides.
+pub(crate) fn znode_diff(
+    before: Option<&ZnodeContent>,
+    after: Option<&ZnodeContent>,
+    title: &'static str,
+) -> AnyView {
+    let has_both = before.is_some() && after.is_some();
+    let sides = || before.into_iter().chain(after);
 
     if sides().next().is_none() {
-        return footnote("This znode no longer exists on either side.");
+        return footnote("This znode no longer exists.");
     }
 
     let data = if sides().any(|side| side.data.is_none()) {
         footnote("The data is masked or unreadable.")
     } else {
         data_change(
-            target.and_then(|side| side.data.as_ref()),
-            source.and_then(|side| side.data.as_ref()),
+            before.and_then(|side| side.data.as_ref()),
+            after.and_then(|side| side.data.as_ref()),
         )
     };
 
-    let [before, after] = [target, source].map(acl_text);
+    let [old_acl, new_acl] = [before, after].map(acl_text);
     let is_acl_known = sides().all(|side| side.acl.is_some());
-    let acl = (is_acl_known && before != after)
-        .then(|| dialog_section("ACL", data_diff(before.as_bytes(), after.as_bytes())));
+    let acl = (is_acl_known && old_acl != new_acl)
+        .then(|| dialog_section("ACL", data_diff(old_acl.as_bytes(), new_acl.as_bytes())));
 
-    let title = match has_both {
-        true => "Data (− target, + source)",
-        false => "Data",
-    };
+    let title = if has_both { title } else { "Data" };
     view! { {dialog_section(title, data)} {acl} }.into_any()
 }
 

@@ -2,6 +2,7 @@
 
 mod action;
 mod approval;
+mod changes;
 mod form;
 mod job;
 mod plan_view;

@@ -225,9 +225,10 @@ impl Card {
     fn plan_view(self) -> AnyView {
         match &*self.plan.read() {
             Some(plan) => untrack(|| {
+                let request = self.original.read_value();
                 let action = plan.to_action();
                 let znodes = plan.transaction().map(|work| current_znodes(self, &work.identities));
-                let job = job_plan(&self.original.read_value().cluster, plan);
+                let job = job_plan(&request.cluster, &request.id, plan);
 
                 view! { {znodes} <div class="request-plan">{action.as_ref().map(plan_details)} {job}</div> }.into_any()
             }),

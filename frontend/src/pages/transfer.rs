@@ -1,10 +1,12 @@
 //! The dialog that prepares an import, a copy or a move, and the fields that it shares with the Compare page.
 
 use leptos::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::{TreeSource, Upload};
-use zooscope_protocol::{Action, ActionKind, ZnodePath};
+use zooscope_protocol::compare::{FolderUpload, TreeSource, Upload};
+use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
 
+use crate::api::ApiError;
 use crate::components::{Submission, dynamic, input_dialog, when};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
@@ -50,7 +52,7 @@ impl Options {
         }
     }
 
-    fn view(self) -> AnyView {
+    fn view(self, kind: ActionKind) -> AnyView {
         let field = |label, testid, value, default: &str, (name, other): (&str, &str)| {
             let options = vec![
                 (String::new(), default.to_owned()),
@@ -61,7 +63,7 @@ impl Options {
 
         view! {
             {field("Znodes that differ", "transfer-different", self.different, "Keep the target's", ("replace", "Replace with the source's"))}
-            {field("Znodes only in the target", "transfer-surplus", self.surplus, "Keep", ("delete", "Delete"))}
+            {(kind != ActionKind::Move).then(|| field("Znodes only in the target", "transfer-surplus", self.surplus, "Keep", ("delete", "Delete")))}
             {field("ACLs", "transfer-acls", self.acls, "Copy from the source", ("inherit", "Inherit from the parent"))}
         }
         .into_any()
@@ -132,7 +134,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
         {(kind != ActionKind::Import).then(|| select_field("Target cluster", "transfer-cluster", cluster, cluster_options()))}
         {path_field("Target path", "transfer-to", to)}
         <p class="soft">"The top znode gets this path. Ephemeral znodes stay behind."</p>
-        {options.view()}
+        {options.view(kind)}
     };
 
     let title = match kind {
@@ -208,7 +210,7 @@ pub(super) fn path_field(
     .into_any()
 }
 
-/// Uploads the chosen file to the open cluster. `on_change` gets `None` until the console has accepted it.
+/// Uploads the chosen file or folder to the open cluster. `on_change` gets `None` until the console has accepted it.
 pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
     let router = expect_context::<Router>();
     let submission = Submission::default();
@@ -220,13 +222,18 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
         submission.error.set(None);
         summary.set(String::new());
 
-        let Some(file) = input.files().and_then(|files| files.get(0)) else {
+        let Some(files) = input.files().filter(|files| files.length() > 0) else {
             return;
         };
+        let is_folder = input.has_attribute("webkitdirectory");
         let cluster = router.cluster();
 
         submission.send(async move {
-            let upload = api::upload(&cluster, &file).await?;
+            let content = match is_folder {
+                true => read_folder(&files).await?.into(),
+                false => files.get(0).into(),
+            };
+            let upload = api::upload(&cluster, content).await?;
 
             // The form may be closed by now.
             if summary.try_set(text::upload_summary(&upload)).is_none() {
@@ -237,11 +244,18 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
         });
     };
 
+    let folder_input = NodeRef::<leptos::html::Input>::new();
+    folder_input.on_load(|input| input.set_attribute("webkitdirectory", "").unwrap_or(()));
+
     view! {
         <div class="file-field">
             <label>
-                <span>"Export of Zooscope or ZooNavigator"</span>
+                <span>"Export of Zooscope, ZooNavigator, zkui or zk-shell"</span>
                 <input type="file" data-testid="upload-file" prop:disabled=move || submission.is_running.get() on:change=upload/>
+            </label>
+            <label>
+                <span>"Or a folder of plain files"</span>
+                <input type="file" data-testid="upload-folder" prop:disabled=move || submission.is_running.get() on:change=upload node_ref=folder_input/>
             </label>
             <div class="soft" role="status" data-testid="upload-state">
                 {when(move || submission.is_running.get(), || "Uploading and checking…")}
@@ -251,4 +265,28 @@ pub(super) fn file_field(on_change: Callback<Option<Upload>>) -> AnyView {
         </div>
     }
     .into_any()
+}
+
+/// Each file becomes a znode, below one with the name of the folder. Browsers leave out empty folders.
+async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
+    let mut folder = FolderUpload::default();
+    for file in (0..files.length()).filter_map(|index| files.get(index)) {
+        let name = js_sys::Reflect::get(&file, &"webkitRelativePath".into()).ok();
+        let name = name.and_then(|name| name.as_string()).unwrap_or_default();
+        let failed = |why: &str| ApiError::UnknownProblem(format!("The file {name} {why}."));
+
+        let path = ZnodePath::parse(&format!("/{name}"));
+        let path = path.map_err(|_| failed("has no valid name for a znode"))?;
+        let buffer = JsFuture::from(file.array_buffer()).await;
+        let buffer = buffer.map_err(|_| failed("cannot be read"))?;
+
+        let top = path
+            .segments()
+            .next()
+            .and_then(|top| ZnodePath::root().child(top).ok());
+        folder.add(top.unwrap_or_default(), None);
+        folder.add(path, Some(Bytes(js_sys::Uint8Array::new(&buffer).to_vec())));
+    }
+
+    Ok(serde_json::to_string(&folder).unwrap_or_default())
 }

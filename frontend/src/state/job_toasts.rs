@@ -124,7 +124,7 @@ impl FollowedJob {
 
         let level = if !progress.is_finished() {
             Level::Info
-        } else if progress.done == progress.count {
+        } else if progress.missing() == 0 {
             Level::Ok
         } else {
             Level::Warn

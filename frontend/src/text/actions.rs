@@ -230,12 +230,13 @@ pub fn bulk_button(action: &BulkAction, count: u32) -> String {
     }
 }
 
-pub fn bulk_state(state: BulkState) -> &'static str {
-    match state {
+pub fn bulk_state(progress: &BulkProgress) -> &'static str {
+    match progress.state {
         BulkState::Running => "Running",
         BulkState::Stopping => "Stopping after the current transaction",
         BulkState::Stopped => "Stopped",
         BulkState::Broken => "Stopped by an error",
+        BulkState::Done if progress.missing() > 0 => "Incomplete",
         BulkState::Done => "Done",
     }
 }
@@ -251,15 +252,12 @@ pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
 
 pub fn bulk_toast(job: &Operation, progress: &BulkProgress) -> String {
     let done = format_number(u64::from(progress.done));
-    let count = format_number(u64::from(progress.count));
+    let count = format_number(u64::from(progress.count) + u64::from(progress.excluded));
     let title = format!("{} {}", job_title(job.kind), job.scope);
     if progress.is_finished() {
-        format!(
-            "{title}: {}, {done} of {count} done",
-            bulk_state(progress.state)
-        )
+        format!("{title}: {}, {done} of {count} done", bulk_state(progress))
     } else {
-        format!("{title}: {}", bulk_state(progress.state))
+        format!("{title}: {}", bulk_state(progress))
     }
 }
 

@@ -1,14 +1,12 @@
 //! Compares the persistent znodes of two subtrees by name and data, as far as the trees know them.
 
 use std::cmp::Ordering;
+use std::ops::ControlFlow;
 
 use zooscope_protocol::compare::{DifferenceKind, ZnodeDifference};
-use zooscope_protocol::{PathError, ZnodePath};
+use zooscope_protocol::{PathError, ZnodePath, Zxid};
 
 use crate::tree::{Tree, Znode};
-
-/// The children of the root that belong to ZooKeeper and to the console.
-const RESERVED_NAMES: [&str; 2] = ["zookeeper", "zooscope"];
 
 /// One side of a comparison. It is empty if `top` does not exist.
 #[derive(Debug, Clone, Copy)]
@@ -26,21 +24,12 @@ pub enum EqualZnodes {
     All,
 }
 
-/// The result of [`compare_trees`].
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct TreeComparison {
-    /// Depth first, siblings sorted by name.
-    pub listed: Vec<ListedZnode>,
-    /// The number of equal znodes that are not listed.
-    pub same: u64,
-}
-
 /// A znode that differs, or may differ in ways that a tree does not show.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ListedZnode {
     /// Its path in the target.
     pub path: ZnodePath,
-    /// Never about the ACL. `None` if the sizes and the known bytes are equal.
+    /// Never about the ACL. `None` or `Counter` if the sizes and the known bytes are equal.
     pub kind: Option<DifferenceKind>,
 }
 
@@ -53,15 +42,20 @@ enum Presence<'a> {
     Unknown,
 }
 
-struct Walk {
+struct Walk<'a> {
     equal: EqualZnodes,
-    result: TreeComparison,
+    list: &'a mut dyn FnMut(ListedZnode) -> ControlFlow<()>,
+    /// The number of equal znodes that are not listed.
+    same: u64,
+    is_stopped: bool,
 }
 
-/// An ephemeral znode counts as missing. The result never depends on the size or the data of a znode that is not readable, and a
-/// znode that may exist below an unreadable one is `Unknown`.
+/// Passes znodes to `list`, depth first, with siblings sorted by name, until it breaks. Returns the number of equal znodes that were
+/// not listed.
 ///
-/// If one top is the root, its children `zookeeper` and `zooscope` are skipped on both sides.
+/// An ephemeral znode counts as missing. The result never depends on the size or the data of a znode that is not readable, and a
+/// znode that may exist below an unreadable one is `Unknown`. A side whose top is the root lacks the subtrees of ZooKeeper and of the
+/// console.
 ///
 /// # Errors
 /// If a path of the source would be too long in the target.
@@ -69,18 +63,26 @@ pub fn compare_trees(
     source: Subtree<'_>,
     target: Subtree<'_>,
     equal: EqualZnodes,
-) -> Result<TreeComparison, PathError> {
-    let has_root = source.top.is_root() || target.top.is_root();
-    let skipped: &[&str] = if has_root { &RESERVED_NAMES } else { &[] };
-    let sides = (source.presence(), target.presence());
-
+    list: &mut dyn FnMut(ListedZnode) -> ControlFlow<()>,
+) -> Result<u64, PathError> {
     let mut walk = Walk {
         equal,
-        result: TreeComparison::default(),
+        list,
+        same: 0,
+        is_stopped: false,
     };
-    walk.visit(sides, || Ok(target.top.clone()), skipped)?;
 
-    Ok(walk.result)
+    let sides = (source.presence(), target.presence());
+    let are_roots = (source.top.is_root(), target.top.is_root());
+    walk.visit(sides, || Ok(target.top.clone()), are_roots)?;
+
+    Ok(walk.same)
+}
+
+/// Whether a child of the root belongs to ZooKeeper or to the console. Below a chroot, a znode `zookeeper` belongs to a client.
+fn is_reserved(name: &str, znode: &Znode) -> bool {
+    let is_builtin = || znode.stat().czxid == Zxid(0) || znode.child("quota").is_some();
+    name == "zooscope" || name == "zookeeper" && is_builtin()
 }
 
 impl<'a> Subtree<'a> {
@@ -100,8 +102,9 @@ impl<'a> Presence<'a> {
         }
     }
 
-    fn children(self) -> impl Iterator<Item = (&'a str, &'a Znode)> {
-        self.znode().into_iter().flat_map(Znode::children)
+    fn children(self, is_root: bool) -> impl Iterator<Item = (&'a str, &'a Znode)> {
+        let children = self.znode().into_iter().flat_map(Znode::children);
+        children.filter(move |(name, child)| !is_root || !is_reserved(name, child))
     }
 
     fn has_children(self) -> bool {
@@ -127,16 +130,21 @@ fn may_lack_children(znode: &Znode) -> bool {
     !znode.readable() && (has_more || !stat.is_known())
 }
 
-impl Walk {
+impl Walk<'_> {
     /// Recurses at most [`Tree::MAX_DEPTH`] deep. Most znodes are equal leaves, which need no path.
     fn visit(
         &mut self,
         (source, target): (Presence<'_>, Presence<'_>),
         path: impl FnOnce() -> Result<ZnodePath, PathError>,
-        skipped: &[&str],
+        are_roots: (bool, bool),
     ) -> Result<(), PathError> {
         let kind = match (source, target) {
-            (Presence::Present(source), Presence::Present(target)) => difference(source, target),
+            (Presence::Present(source), Presence::Present(target)) => {
+                // The counter of a root also counts reserved znodes.
+                let has_counter = are_roots == (false, false);
+                let counter = || has_counter && has_lower_counter(source, target);
+                difference(source, target).or_else(|| counter().then_some(DifferenceKind::Counter))
+            }
             (Presence::Present(_), Presence::Absent) => Some(DifferenceKind::OnlyInSource),
             (Presence::Absent, Presence::Present(_)) => Some(DifferenceKind::OnlyInTarget),
             (Presence::Present(_), _) | (_, Presence::Present(_)) => Some(DifferenceKind::Unknown),
@@ -146,7 +154,7 @@ impl Walk {
         let is_listed = kind.is_some()
             || self.equal == EqualZnodes::All
             || source.znode().is_some_and(|znode| !znode.has_whole_data());
-        self.result.same += u64::from(!is_listed);
+        self.same += u64::from(!is_listed);
         if !is_listed && !source.has_children() && !target.has_children() {
             return Ok(());
         }
@@ -154,21 +162,21 @@ impl Walk {
         let path = path()?;
         if is_listed {
             let path = path.clone();
-            self.result.listed.push(ListedZnode { path, kind });
+            self.is_stopped = (self.list)(ListedZnode { path, kind }).is_break();
         }
-        self.visit_children((source, target), &path, skipped)
+        self.visit_children((source, target), &path, are_roots)
     }
 
     fn visit_children(
         &mut self,
         (source, target): (Presence<'_>, Presence<'_>),
         path: &ZnodePath,
-        skipped: &[&str],
+        are_roots: (bool, bool),
     ) -> Result<(), PathError> {
-        let mut sources = source.children().peekable();
-        let mut targets = target.children().peekable();
+        let mut sources = source.children(are_roots.0).peekable();
+        let mut targets = target.children(are_roots.1).peekable();
 
-        loop {
+        while !self.is_stopped {
             let (name, order) = match (sources.peek(), targets.peek()) {
                 (Some((left, _)), Some((right, _))) => match left.cmp(right) {
                     Ordering::Greater => (*right, Ordering::Greater),
@@ -176,17 +184,26 @@ impl Walk {
                 },
                 (Some((name, _)), None) => (*name, Ordering::Less),
                 (None, Some((name, _))) => (*name, Ordering::Greater),
-                (None, None) => return Ok(()),
+                (None, None) => break,
             };
 
             let in_source = sources.next_if(|_| order.is_le()).map(|(_, child)| child);
             let in_target = targets.next_if(|_| order.is_ge()).map(|(_, child)| child);
-            if !skipped.contains(&name) {
-                let sides = (source.of_child(in_source), target.of_child(in_target));
-                self.visit(sides, || path.child(name), &[])?;
-            }
+            let sides = (source.of_child(in_source), target.of_child(in_target));
+            self.visit(sides, || path.child(name), (false, false))?;
         }
+
+        Ok(())
     }
+}
+
+/// The children that the target lacks are differences of their own, and creating them raises its counter.
+fn has_lower_counter(source: &Znode, target: &Znode) -> bool {
+    let [wanted, reached] = [source, target].map(|znode| znode.stat().children_created() as usize);
+    let is_missing =
+        |(name, child): &(&str, &Znode)| !child.is_ephemeral() && target.child(name).is_none();
+
+    reached < wanted && reached + source.children().filter(is_missing).count() < wanted
 }
 
 fn difference(source: &Znode, target: &Znode) -> Option<DifferenceKind> {

@@ -25,12 +25,13 @@ mod watch_analysis;
 
 pub use catalog::Catalog;
 pub use causes::ensemble_causes;
-pub use compare::{EqualZnodes, ListedZnode, Subtree, TreeComparison, compare_trees};
+pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, check_change, check_reserved, deletable_tree,
-    enclosing_lock, is_item_away, is_item_free, new_children, plan, plan_following,
-    recipe_directory, system_warning, target, unchecked_locks,
+    enclosing_lock, is_item_away, is_item_free, item_claim, lock_of_member, movable_tree,
+    new_children, plan, plan_following, recipe_directory, size_warning, system_warning, target,
+    unchecked_locks,
 };
 pub use recipes::{RecipeAction, Software, built_in_recipes, known_software};
 pub use released_holders::ReleasedHolder;

@@ -35,13 +35,14 @@ pub(crate) use checks::check_actions_on;
 pub use checks::target;
 pub(crate) use cure::cures;
 pub use holder::unchecked_locks;
-pub use new_children::{NewChildren, new_children};
+pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
-    check_change, check_reserved, enclosing_lock, recipe_directory, system_warning,
+    check_change, check_reserved, enclosing_lock, lock_of_member, recipe_directory, system_warning,
 };
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;
-pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
+pub use subtree::{CheckedTree, TreeLimit, deletable_tree, movable_tree};
+pub use znodes::size_warning;
 
 use draft::Draft;
 use items::TakenPolicy;

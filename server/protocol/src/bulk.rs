@@ -6,7 +6,7 @@ use crate::action::{
     DeadLetter, Due, GiveBack, OperationPlan, Requeue, ReturnPosition, SetAcl, Transfer,
 };
 use crate::api::AuditDetail;
-use crate::compare::Comparison;
+use crate::compare::{Comparison, ZnodeContent};
 use crate::fact::{Statement, fact};
 use crate::{AclEntry, Action, ActionKind, Refusal, RefusalCode, Target, Timestamp, ZnodePath};
 
@@ -146,8 +146,50 @@ pub struct Batches {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
-    /// With the first hundred differences.
-    pub comparison: Comparison,
+    /// With the first hundred differences. `None` for a reader who may see less than the owner of the plan.
+    pub comparison: Option<Comparison>,
+}
+
+/// A page of the changes of a job on trees, in the order of their execution.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PlannedChanges {
+    pub items: Vec<PlannedChange>,
+    /// The value of `after` for the next page. `None` on the last page.
+    pub next: Option<u32>,
+}
+
+/// One write of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PlannedChange {
+    /// Its position in the job, from 0.
+    pub index: u32,
+    pub cluster: String,
+    pub path: ZnodePath,
+    pub kind: WriteKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum WriteKind {
+    Create,
+    SetData,
+    SetAcl,
+    Delete,
+}
+
+/// A znode as it is now, and as a job will write it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ChangeContent {
+    /// `None` if the znode does not exist.
+    pub before: Option<ZnodeContent>,
+    /// `None` for a deletion. It has no data if that is masked, or if it is longer than 4 KiB and its source has changed.
+    pub after: Option<ZnodeContent>,
+    /// Whether the znode or its source has changed since the plan, so that the job will skip it.
+    pub is_outdated: bool,
 }
 
 /// The progress of a bulk action.
@@ -168,6 +210,8 @@ pub struct BulkProgress {
     pub unknown: u32,
     /// The number of items that are not processed yet.
     pub left: u32,
+    /// The number of items that the plan has left out. `count` does not include them.
+    pub excluded: u32,
     pub began: Timestamp,
     pub ended: Option<Timestamp>,
     /// A page of the results, in the order of their processing. The stream has the first ones, starting with those that are not
@@ -191,7 +235,7 @@ pub enum BulkState {
     Stopped,
     /// It could not continue, for example because too many items failed.
     Broken,
-    /// All items are processed.
+    /// All items are processed. Some may have been skipped, see [`BulkProgress::missing`].
     Done,
 }
 
@@ -297,6 +341,12 @@ impl BulkAction {
 }
 
 impl BulkProgress {
+    /// The number of requested items that are not done, including those that the plan has left out.
+    pub fn missing(&self) -> u32 {
+        let not_done = self.count.saturating_sub(self.done);
+        not_done.saturating_add(self.excluded)
+    }
+
     pub fn is_finished(&self) -> bool {
         matches!(
             self.state,

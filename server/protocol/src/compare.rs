@@ -1,5 +1,7 @@
 //! The comparison of a source tree with a target subtree. Ephemeral znodes, times and versions are not compared.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{AclEntry, Bytes, Timestamp, ZnodePath};
@@ -29,13 +31,30 @@ pub struct Upload {
     pub id: String,
     /// The path of its top znode when it was exported.
     pub path: ZnodePath,
-    /// The cluster from which it was exported. `None` for a file of ZooNavigator.
+    /// The cluster from which it was exported. `None` for a file of another tool.
     pub cluster: Option<String>,
-    /// `None` for a file of ZooNavigator.
+    /// `None` for a file of another tool.
     pub exported_at: Option<Timestamp>,
     /// Including ephemeral ones.
     pub znodes: u64,
     pub has_acls: bool,
+}
+
+/// A folder of plain files as the body of an upload. It has the format of zk-shell.
+#[derive(Debug, Default, Serialize)]
+pub struct FolderUpload(BTreeMap<ZnodePath, FolderEntry>);
+
+#[derive(Debug, Serialize)]
+struct FolderEntry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content: Option<Bytes>,
+}
+
+impl FolderUpload {
+    /// `content` is `None` for a folder. Those that contain a file need not be added.
+    pub fn add(&mut self, path: ZnodePath, content: Option<Bytes>) {
+        self.0.insert(path, FolderEntry { content });
+    }
 }
 
 /// A page of the differences, with the totals of the whole comparison.
@@ -63,6 +82,8 @@ pub struct ComparisonCounts {
     pub different: u64,
     /// On both sides, but masked or unreadable on at least one.
     pub unknown: u64,
+    /// Otherwise the same, but with a lower sequence counter in the target.
+    pub lower_counter: u64,
     pub same: u64,
 }
 
@@ -86,6 +107,8 @@ pub enum DifferenceKind {
     Data,
     Acl,
     DataAndAcl,
+    /// The next sequential child would get a lower number in the target, even with the children that the target lacks.
+    Counter,
     /// It is masked or unreadable on at least one side.
     Unknown,
 }

@@ -109,6 +109,7 @@ pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
 nothing_to_redact!(ActionKind, AuthMode, Permission, RefusalCode, Role);
+nothing_to_redact!(crate::files::Certainty);
 nothing_to_redact!(SessionId, Timestamp, Zxid);
 nothing_to_redact!(CreateMode, ReturnPosition);
 nothing_to_redact!(LockKind, LockMode, QueueKind, Severity);

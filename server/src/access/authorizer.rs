@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use zooscope_protocol::action::refusal::AccessRefusal;
+use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
 use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::Verbatim;
@@ -219,6 +219,20 @@ impl Authorizer {
         }
 
         Ok(requirements)
+    }
+
+    /// Fails if the user has started too many exports lately. Each adds an entry to the audit log, and a full disk stops all actions.
+    pub fn count_export(&self, principal: &Principal) -> Result<(), Refusal> {
+        let limit = RateLimit {
+            max_actions: 120,
+            period: Duration::from_secs(600),
+            rule: "exports".to_owned(),
+        };
+
+        let counted = self
+            .rate_limiter
+            .count_action(&principal.subject, &[limit].into());
+        counted.map_err(|_| RequestRefusal::TooManyExports.into())
     }
 
     /// Like [`Self::check`], for all needs of an operation.

@@ -9,7 +9,7 @@ use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
-use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
+use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::{
     AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
 };
@@ -26,9 +26,7 @@ use super::tree::{Payloads, Saving, without_undo};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
 use crate::app::{App, MirroredCluster};
-use crate::audit::{
-    AuditError, AuditLog, event_note, event_paths, new_action, recorded_plan, user_name,
-};
+use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
 use crate::clock;
 use crate::config::Cluster;
 
@@ -201,7 +199,7 @@ impl Execution {
                 has_marker,
             };
             match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
-                Ok(resolved) => verdict = resolved,
+                Ok(resolved) => verdict = self.with_likely_cause(resolved),
                 Err(_) => action.resolve_later(app, cluster),
             }
         }
@@ -229,6 +227,20 @@ impl Execution {
         Ok(verdict)
     }
 
+    /// A server gives no reason when it closes the connection after a request that is too large.
+    fn with_likely_cause(&self, verdict: Verdict) -> Verdict {
+        let is_lost = |refusal: &Refusal| *refusal == ExecutionRefusal::NotCommitted.into();
+
+        match verdict {
+            Err(Failure::Refused { refusal, .. })
+                if is_lost(&refusal) && has_large_data(&self.plan) =>
+            {
+                Err(Failure::refused(ExecutionRefusal::LikelyTooLarge))
+            }
+            verdict => verdict,
+        }
+    }
+
     /// Commits the plan. For a returning item, it retries whenever the item is free.
     async fn commit_when_free(&mut self, context: &ActionContext) -> Verdict {
         let ActionContext {
@@ -242,7 +254,7 @@ impl Execution {
             None => open_session(&cluster.config).await?,
         };
         if is_item_free(&context.mirror.current(), &self.plan.work.action).is_none() {
-            return self.commit(&session, &app.audit).await;
+            return self.commit(&session, context).await;
         }
 
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
@@ -255,7 +267,7 @@ impl Execution {
                 affected_paths(&self.plan),
             )?;
 
-            let verdict = self.commit(&session, &app.audit).await;
+            let verdict = self.commit(&session, context).await;
             let Err(Failure::Refused { refusal, .. }) = &verdict else {
                 return verdict;
             };
@@ -272,7 +284,8 @@ impl Execution {
     }
 
     /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&mut self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
+    async fn commit(&mut self, session: &SessionHandle, context: &ActionContext) -> Verdict {
+        let audit = &context.app.audit;
         let plan = &self.plan;
         let permit = &self.permit;
         let entry = &self.entry;
@@ -306,7 +319,7 @@ impl Execution {
             self.marker = Marker::Missing;
         }
 
-        self.save_changed(session, &transaction, &znodes, audit)
+        self.save_changed(session, &transaction, &znodes, context)
             .await?;
         reach("kept").await;
 
@@ -349,7 +362,6 @@ impl Execution {
 
                 Ok(Commit {
                     created: transaction.created_paths(plan, created),
-                    warning: (!has_marker).then_some(AuditDetail::OutcomeLikely),
                     ..Commit::default()
                 })
             }
@@ -374,20 +386,39 @@ impl Execution {
         session: &SessionHandle,
         transaction: &Transaction,
         znodes: &VerifiedZnodes,
-        audit: &AuditLog,
+        context: &ActionContext,
     ) -> Result<(), Failure> {
         if self.payloads.saving == Saving::Nothing || returns_items(&self.plan.work.action) {
             return Ok(());
         }
 
-        let snapshots = snapshots(session, &self.plan, transaction, znodes, &self.payloads).await?;
+        let mut snapshots =
+            snapshots(session, &self.plan, transaction, znodes, &self.payloads).await?;
         if snapshots.is_empty() {
             return Ok(());
         }
 
-        let saved = audit.save_snapshots(&self.entry, snapshots).await;
+        snapshots.extend(context.landmarks(session).await);
+        let saved = context
+            .app
+            .audit
+            .save_snapshots(&self.entry, snapshots)
+            .await;
         saved.map_err(|error| Refusal::from(error).into())
     }
+}
+
+/// Whether a plan writes data that needs a raised `jute.maxbuffer`.
+fn has_large_data(plan: &Plan) -> bool {
+    let size = |step: &Step| match step {
+        Step::Create { data, .. } => data.0.len(),
+        Step::SetData { size, .. } | Step::Recreate { size, .. } => *size as usize,
+        _ => 0,
+    };
+    plan.work
+        .steps
+        .iter()
+        .any(|step| size(step) > SetData::DEFAULT_MAX_DATA)
 }
 
 /// Repeats the plan as soon as no consumer has the item.

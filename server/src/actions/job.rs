@@ -2,13 +2,15 @@
 //!
 //! A job continues if the browser is closed, but not if the server stops.
 
+mod region;
 mod results;
 mod run;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::action::ExcludedZnode;
+use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind, ExecuteRequest};
 use zooscope_protocol::bulk::BulkPlan;
 use zooscope_protocol::fact::Verbatim;
@@ -16,6 +18,7 @@ use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Refusal, Role, ZnodePath};
 
+pub(super) use self::region::Region;
 pub(super) use self::results::{JobResults, ResultSelection};
 pub(super) use self::run::{BulkRun, RunState};
 
@@ -38,6 +41,9 @@ pub(super) struct BulkJob {
     work: JobWork,
     pub(super) needs: Vec<Need>,
     pub(super) requirements: Requirements,
+    regions: Vec<Region>,
+    /// The rules of its owner, with which the comparison of a transfer was made.
+    pub(super) planned_with: Visibility,
     /// The number of items that it keeps in memory, refused ones included.
     size: usize,
 }
@@ -60,8 +66,13 @@ impl ActionContext {
         let revision = self.mirror.outwait_lapse().await;
         check_live(&revision)?;
 
+        let starting = self.actions.job_start.lock().await;
+        self.check_regions(&job).await?;
+
         let policy_version = self.app.authorizer.change_count();
         let permits = self.authorize(&mut attempt, request).await?;
+        drop(starting);
+
         let started = attempt.operation.clone();
 
         let run = BulkRun {
@@ -110,6 +121,7 @@ impl BulkJob {
         work: JobWork,
         needs: Vec<Need>,
         requirements: Requirements,
+        regions: Vec<Region>,
     ) -> Self {
         let items = match &work {
             JobWork::Items(items) => items.len(),
@@ -122,11 +134,21 @@ impl BulkJob {
             work,
             needs,
             requirements,
+            regions,
+            planned_with: Visibility::default(),
         }
     }
 
     pub(super) fn size(&self) -> usize {
         self.size
+    }
+
+    /// `None` for a job on items.
+    pub(super) fn tree(&self) -> Option<&TreeJob> {
+        match &self.work {
+            JobWork::Items(_) => None,
+            JobWork::Tree(tree) => Some(tree),
+        }
     }
 
     /// The znodes that the results name.
@@ -150,12 +172,25 @@ impl BulkJob {
 
     pub(super) fn redacted_plan(&self, visibility: &Visibility) -> BulkPlan {
         let mut plan = self.plan.clone();
+        plan.excluded
+            .retain(|znode| shows_excluded(znode, visibility));
         plan.redact(visibility);
+        if *visibility == self.planned_with {
+            plan.work.transfer.clone_from(&self.plan.work.transfer);
+        }
 
         plan.work.excluded_count = to_u32(plan.excluded.len());
         plan.excluded.truncate(MAX_EXCLUDED_LISTED);
         plan
     }
+}
+
+/// A reader must not learn from the plan whether masked data is equal.
+fn shows_excluded(znode: &ExcludedZnode, visibility: &Visibility) -> bool {
+    let path = &znode.path;
+    let is_difference = || znode.refusal == TreeRefusal::TargetDiffers { path: path.into() }.into();
+
+    visibility.can_see_data(path) || visibility.can_see(path) && !is_difference()
 }
 
 pub(super) fn common_ancestor(scope: Option<ZnodePath>, other: &ZnodePath) -> ZnodePath {
@@ -223,6 +258,7 @@ pub(super) mod tests {
             JobWork::Items(items),
             vec![need],
             Requirements::default(),
+            Vec::new(),
         )
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::action::{Confirmation, WarningCode};
 use zooscope_protocol::api::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 use zooscope_system::secret::random_id;
@@ -98,6 +98,15 @@ impl Operation {
             Some(ReviewedPlan::Job(job)) => Some(job),
             _ => None,
         }
+    }
+
+    pub(super) fn is_large_action(&self) -> bool {
+        let Some(ReviewedPlan::Action(plan, _)) = &self.plan else {
+            return false;
+        };
+
+        let mut warnings = plan.warnings.iter();
+        warnings.any(|warning| warning.code() == WarningCode::AboveDefaultSize)
     }
 
     /// Whether both belong to the same user and execute the same plan.

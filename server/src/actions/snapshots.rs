@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt as _;
+use zooscope_cluster::Landmark;
 use zooscope_cluster::zookeeper::{SessionHandle, Write};
 use zooscope_model::check_reserved;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::{Plan, Stat, Step, ZnodePath};
+use zooscope_protocol::{Plan, Stat, Step, ZnodePath, Zxid};
 
 use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
 use super::tree::{Acl, Payloads, Saving, data_hash};
+use super::{ActionContext, commit_marker};
 use crate::audit::{SavedChange, ZnodeSnapshot};
 
-/// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are left out.
+/// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
 pub(super) async fn snapshots(
     session: &SessionHandle,
     plan: &Plan,
@@ -23,6 +25,7 @@ pub(super) async fn snapshots(
     payloads: &Payloads,
 ) -> Result<Vec<ZnodeSnapshot>, Failure> {
     let mut snapshots = Vec::new();
+    let mut ephemerals = Vec::new();
     let mut lacking_acl = Vec::new();
     let no_acl = Acl::default();
 
@@ -37,13 +40,8 @@ pub(super) async fn snapshots(
                 if payloads.saving == Saving::ChangedAndCreated =>
             {
                 let written = data_hash(data.as_deref());
-                snapshots.push(ZnodeSnapshot {
-                    path: path.clone(),
-                    data: None,
-                    acl: no_acl.clone(),
-                    stat: Stat::default(),
-                    change: Some(SavedChange::Created { written }),
-                });
+                let change = SavedChange::Created { written };
+                snapshots.push(ZnodeSnapshot::bare(path.clone(), Stat::default(), change));
                 continue;
             }
             _ => continue,
@@ -51,6 +49,11 @@ pub(super) async fn snapshots(
 
         let znode = znodes.get(path).ok_or_else(missing_identity)?;
         if change == SavedChange::Deleted && znode.stat.owner().is_some() {
+            ephemerals.push(ZnodeSnapshot::bare(
+                path.clone(),
+                znode.stat,
+                SavedChange::DeletedEphemeral,
+            ));
             continue;
         }
 
@@ -84,7 +87,54 @@ pub(super) async fn snapshots(
 
     let parents = emptied_parents(session, plan, &snapshots).await;
     snapshots.extend(parents);
+
+    // The release of a lock has nothing to undo.
+    if !snapshots.is_empty() {
+        snapshots.append(&mut ephemerals);
+    }
     Ok(snapshots)
+}
+
+impl ActionContext {
+    /// The rows that show later on which ensemble an action ran.
+    pub(super) async fn landmarks(&self, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
+        let mut landmarks = self.mirror.landmarks();
+
+        // The first action has just created it.
+        let path = commit_marker::parent().parent().unwrap_or_default();
+        if !landmarks.iter().any(|landmark| landmark.path == path)
+            && let Ok(Some(stat)) = session.stat(&path).await
+        {
+            landmarks.push(Landmark { path, stat });
+        }
+
+        let change = self.landmark_change();
+        let row = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
+        landmarks.into_iter().map(row).collect()
+    }
+
+    /// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
+    pub(super) fn has_landmarks(&self, saved: &[ZnodeSnapshot]) -> bool {
+        let own = Some(self.landmark_change());
+        let has_other_chroot = |znode: &ZnodeSnapshot| {
+            matches!(znode.change, Some(SavedChange::Landmark { .. })) && znode.change != own
+        };
+
+        // An edited znode is a landmark too.
+        let revision = self.mirror.current();
+        let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
+            let (path, stat) = (path.clone(), *stat);
+            stat.czxid != Zxid(0) && Landmark { path, stat }.is_in(&revision.tree)
+        };
+
+        !saved.iter().any(has_other_chroot) && saved.iter().any(is_here)
+    }
+
+    fn landmark_change(&self) -> SavedChange {
+        let chroot = self.cluster.config.action_access.connect.chroot();
+        let chroot = data_hash(Some(chroot.as_str().as_bytes()));
+        SavedChange::Landmark { chroot }
+    }
 }
 
 /// The ancestors that ZooKeeper deletes after the transaction if they are containers, the innermost first. Curator creates the parents

@@ -19,6 +19,8 @@ use crate::clock;
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
 const MAX_FINISHED_ACTIONS: usize = 1_000;
+/// Such an action holds up to 16 MB several times. The same number can be requested.
+const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
 
@@ -331,6 +333,11 @@ impl Operations {
             self.remove_oldest(planned_action);
         }
 
+        let large_action = |known: &Operation| known.is_large_action() && is_planned(known);
+        if self.matching(large_action).count() > MAX_LARGE_ACTIONS {
+            self.remove_oldest(large_action);
+        }
+
         let finished_action = |known: &Operation| known.job().is_none() && is_finished(known);
         if self.matching(finished_action).count() > MAX_FINISHED_ACTIONS {
             self.remove_oldest(finished_action);
@@ -385,7 +392,12 @@ impl Operations {
                         && own_items + job.size() <= MAX_REQUESTED_JOB_ITEMS_PER_USER)
         });
 
+        let is_large = |known: &Operation| is_open(known) && known.is_large_action();
+        let data_fits =
+            !operation.is_large_action() || self.matching(is_large).count() < MAX_LARGE_ACTIONS;
+
         if job_fits
+            && data_fits
             && self.matching(is_own).count() < MAX_REQUESTS_PER_USER
             && self.matching(is_open).count() < MAX_REQUESTS
         {

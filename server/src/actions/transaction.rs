@@ -156,7 +156,7 @@ pub(super) async fn read_znodes(
     Ok(znodes)
 }
 
-type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
+pub(super) type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
 
 async fn read_identities(session: &SessionHandle, plan: &Plan) -> Result<Vec<ZnodeRead>, Error> {
     let paths = plan.work.identities.iter().map(|znode| znode.path.clone());
@@ -396,6 +396,11 @@ impl Transaction {
                     transaction.touched.insert(path.clone(), stat.version);
                 }
                 Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
+                // A move may delete the directory of the claims, too.
+                Step::Delete { path, .. } => {
+                    let is_inside = |(write, _): &mut (Write, usize)| matches!(write, Write::Delete(claim, _) if claim.is_within(path));
+                    body.extend(unlock.extract_if(.., is_inside));
+                }
                 Step::CreateDirectory { path, .. }
                     if session.exists(path).await? || !directories.insert(path) =>
                 {
@@ -632,7 +637,14 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
         Step::Recreate { path, .. } => path,
         Step::RaiseCounter { path, .. } => return path.child(COUNTER_CHILD).ok(),
         Step::TryLock { path } => {
-            let mut items = plan.work.identities.iter().map(|znode| &znode.path);
+            // Items of several queues can have this name. Its own is deleted next.
+            let later = plan
+                .work
+                .steps
+                .iter()
+                .skip_while(|other| !std::ptr::eq(*other, step));
+            let identities = plan.work.identities.iter().map(|znode| &znode.path);
+            let mut items = later.take(2).filter_map(Step::deletes).chain(identities);
             items
                 .find(|item| item.name() == path.name())
                 .unwrap_or(path)

@@ -5,12 +5,16 @@ mod builder;
 mod change;
 mod counters;
 mod draft;
+mod evidence;
+mod moves;
 mod preflight;
 mod promise;
+mod review;
 mod runner;
 mod subtree;
 mod transfer;
 mod undo;
+mod unused_import;
 
 pub(super) use change::{Acl, Payloads, Saving, acl_hash, data_hash};
 pub(super) use draft::TreeJob;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::bulk::BulkProgress;
+use zooscope_protocol::bulk::{BulkProgress, ChangeContent, PlannedChanges};
 use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
 
-use super::job::ResultSelection;
+use super::job::{BulkJob, ResultSelection};
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
+use super::tree::TreeJob;
 use super::{ActionContext, Actions};
 use crate::access::permission::affected_paths;
 use crate::access::{Principal, Visibility};
@@ -51,6 +52,11 @@ fn access(operation: &Operation, reader: &Principal, visibility: &Visibility) ->
     } else {
         operation.is_started_job().then_some(Access::Progress)
     }
+}
+
+fn tree_job(operation: &Operation) -> Result<&TreeJob, OperationRefusal> {
+    let job = operation.job().and_then(BulkJob::tree);
+    job.ok_or(OperationRefusal::NoSuchChange)
 }
 
 fn visibility_of(operation: &Operation, app: &App, reader: &Principal) -> Visibility {
@@ -168,6 +174,34 @@ impl ActionContext {
         body.changed = self.has_changed(&operation).await;
 
         Ok(body)
+    }
+
+    /// Up to `limit` changes of a job on trees, from number `after`. Fails unless the caller may read its plan.
+    pub fn changes(&self, id: &str, after: usize, limit: usize) -> Result<PlannedChanges, Refusal> {
+        let operation = self.readable(id)?;
+        Ok(tree_job(&operation)?.page(after, limit))
+    }
+
+    /// The data and the ACL that the change with this number will write. Fails like [`Self::changes`].
+    pub async fn change_content(&self, id: &str, index: usize) -> Result<ChangeContent, Refusal> {
+        let operation = self.readable(id)?;
+        let visibility = self.visibility_of(&operation);
+        self.change_content_of(tree_job(&operation)?, index, &visibility)
+            .await
+    }
+
+    /// An operation whose plan the caller may read, with all of its paths.
+    fn readable(&self, id: &str) -> Result<Arc<Operation>, Refusal> {
+        let is_readable = |operation: &Arc<Operation>| {
+            let visibility = self.visibility_of(operation);
+            let job = operation.job();
+
+            access(operation, &self.principal, &visibility) == Some(Access::Full)
+                && job.is_none_or(|job| operation.results.shows_all_paths(job, &visibility))
+        };
+
+        let operation = self.find(id).filter(is_readable);
+        Ok(operation.ok_or(OperationRefusal::OperationMissing)?)
     }
 
     /// The visible operation with this ID. A digest stands for the last job that was started with it, or else for an own plan.

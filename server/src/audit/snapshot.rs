@@ -44,6 +44,12 @@ pub struct ZnodeSnapshot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SavedChange {
     Deleted,
+    /// It is only counted, and has neither data nor an ACL.
+    DeletedEphemeral,
+    /// The action did nothing to it. It shows on which ensemble the action ran. `chroot` is a hash.
+    Landmark {
+        chroot: [u8; 32],
+    },
     /// The znode lost its last child. ZooKeeper then deletes it if it is a container or has a TTL.
     EmptiedParent,
     Created {
@@ -58,6 +64,17 @@ pub enum SavedChange {
 }
 
 impl ZnodeSnapshot {
+    /// A row without data and without an ACL.
+    pub fn bare(path: ZnodePath, stat: Stat, change: SavedChange) -> Self {
+        Self {
+            path,
+            data: None,
+            acl: Arc::default(),
+            stat,
+            change: Some(change),
+        }
+    }
+
     /// The data, which is empty for `null`.
     pub fn bytes(&self) -> &[u8] {
         self.data.as_deref().unwrap_or_default()
@@ -65,9 +82,13 @@ impl ZnodeSnapshot {
 
     /// Whether the action itself deleted or replaced something of this znode. The other rows only serve the undo.
     pub fn is_listed(&self) -> bool {
-        !matches!(
+        matches!(
             self.change,
-            Some(SavedChange::Created { .. } | SavedChange::EmptiedParent)
+            None | Some(
+                SavedChange::Deleted
+                    | SavedChange::DataReplaced { .. }
+                    | SavedChange::AclReplaced { .. }
+            )
         )
     }
 }
@@ -76,6 +97,8 @@ impl SavedChange {
     fn as_columns(&self) -> (&'static str, Option<&[u8; 32]>) {
         match self {
             Self::Deleted => ("deleted", None),
+            Self::DeletedEphemeral => ("deleted_ephemeral", None),
+            Self::Landmark { chroot } => ("landmark", Some(chroot)),
             Self::EmptiedParent => ("emptied_parent", None),
             Self::Created { written } => ("created", Some(written)),
             Self::DataReplaced { written } => ("data_replaced", Some(written)),
@@ -86,6 +109,8 @@ impl SavedChange {
     fn from_columns(change: &str, written: Option<[u8; 32]>) -> Option<Self> {
         Some(match change {
             "deleted" => Self::Deleted,
+            "deleted_ephemeral" => Self::DeletedEphemeral,
+            "landmark" => Self::Landmark { chroot: written? },
             "emptied_parent" => Self::EmptiedParent,
             "created" => Self::Created { written: written? },
             "data_replaced" => Self::DataReplaced { written: written? },

@@ -5,14 +5,15 @@ use std::io::IsTerminal as _;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Value, json};
-use zooscope_protocol::action::{ExecutionResult, Restore};
+use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
-use zooscope_protocol::{Action, Item, Member, Node, Outcome, SessionId, Target, ZnodePath};
+use zooscope_protocol::{Action, Item, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
 use zooscope_system::secret::random_id;
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
+use super::completeness::{CompletenessFlag, Omissions, with_reference};
 use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
 use super::plans::describe;
@@ -78,6 +79,7 @@ pub(super) async fn release(
     execute(
         &client,
         &PlanRequest::Action(Action::Release(target)),
+        CompletenessFlag::default(),
         flags,
     )
     .await?;
@@ -118,12 +120,13 @@ pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(),
         }
     };
     let request = PlanRequest::Action(Action::Requeue(target.into()));
-    execute(&client, &request, flags).await
+    execute(&client, &request, CompletenessFlag::default(), flags).await
 }
 
 pub(super) async fn undo(
     audit_id: Option<String>,
     job: Option<String>,
+    completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
     let request = match job {
@@ -137,7 +140,7 @@ pub(super) async fn undo(
     };
 
     let client = connect_for_action(flags, None).await?;
-    execute(&client, &request, flags).await
+    execute(&client, &request, completeness, flags).await
 }
 
 pub(super) async fn connect_for_action(
@@ -162,6 +165,7 @@ async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failu
 pub(super) async fn execute(
     client: &Client,
     request: &PlanRequest,
+    completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
     let answer = client.post("plans", &json!(request)).await?;
@@ -199,13 +203,21 @@ pub(super) async fn execute(
         print(source.json_line(answer.clone()))?;
     }
 
-    match job {
-        Some(job) => jobs::report(client, &job, &answer, flags.json).await,
-        None if needs_approval => Err(Failure::runtime(
-            "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
-        )),
-        None => report(&answer, flags),
+    let omissions = Omissions::of_plan(&body.plan);
+    let last_line = match job {
+        Some(job) => jobs::report(client, &job, &answer, omissions, completeness).await?,
+        None if needs_approval => {
+            return Err(Failure::runtime(
+                "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
+            ));
+        }
+        None => report(&answer, &body.plan, &omissions, completeness)?,
+    };
+
+    if !flags.json {
+        print(last_line + "\n")?;
     }
+    Ok(())
 }
 
 fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<ExecuteRequest, Failure> {
@@ -244,7 +256,13 @@ fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<Execut
     })
 }
 
-fn report(answer: &Value, flags: &ActionFlags) -> Result<(), Failure> {
+/// Returns the last line.
+fn report(
+    answer: &Value,
+    plan: &OperationPlan,
+    omissions: &Omissions,
+    flag: CompletenessFlag,
+) -> Result<String, Failure> {
     let ExecutionResult {
         outcome,
         refusal,
@@ -253,8 +271,16 @@ fn report(answer: &Value, flags: &ActionFlags) -> Result<(), Failure> {
     } = from_json(answer)?;
 
     match (outcome, refusal) {
-        (Outcome::Done, _) if flags.json => Ok(()),
-        (Outcome::Done, _) => print(format!("Done. Audit entry: {audit_id}\n")).map(drop),
+        (Outcome::Done, _) if omissions.is_empty() => Ok(format!("Done. Audit entry: {audit_id}")),
+        (Outcome::Done, _) => {
+            let steps = plan.transaction().map_or(&[][..], |work| &work.steps);
+            let is_change =
+                |step: &&Step| !matches!(step, Step::TryLock { .. } | Step::RaiseCounter { .. });
+            let count = steps.iter().filter(is_change).count();
+
+            let line = omissions.last_line(&format!("{count} of {count}"), flag);
+            with_reference(line, &format!("Audit entry: {audit_id}"))
+        }
         (Outcome::Refused, Some(refusal)) => Err(Failure::runtime(format!(
             "{} ({})",
             cell(refusal.to_string()),

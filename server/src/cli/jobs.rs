@@ -11,8 +11,9 @@ use zooscope_protocol::bulk::{BulkOutcome, BulkProgress, BulkState};
 use zooscope_protocol::operation::Operation;
 
 use super::client::{Client, from_json};
+use super::completeness::{CompletenessFlag, Omissions, with_reference};
 use super::plans::MAX_LISTED_ZNODES;
-use super::{Failure, one_line, print};
+use super::{Failure, one_line};
 
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RESULTS_PER_PAGE: &str = "1000";
@@ -84,13 +85,14 @@ async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Fai
     }
 }
 
-/// Fails unless each change was made.
+/// Returns the last line. Fails unless each change was made, or the flag allows to skip the znodes that others have changed.
 pub(super) async fn report(
     client: &Client,
     job: &Operation,
     finished: &Value,
-    is_json: bool,
-) -> Result<(), Failure> {
+    mut omissions: Omissions,
+    flag: CompletenessFlag,
+) -> Result<String, Failure> {
     let BulkProgress {
         state,
         stop_reason,
@@ -104,18 +106,17 @@ pub(super) async fn report(
     } = progress(finished)?;
     let digest = &job.digest;
 
-    if state == BulkState::Done && done == count {
-        if !is_json {
-            print(format!("Done: {done} of {count}. Job: {digest}\n"))?;
-        }
-        return Ok(());
-    }
-
     if let Some(reason) = stop_reason {
         note!("{}", one_line(&reason.to_string()));
     }
     if let Err(failure) = list_failures(client, &job.id, changed + failed + unknown).await {
         note!("zooscope: {}", failure.message);
+    }
+
+    if state == BulkState::Done && done + changed == count {
+        omissions.missing += u64::from(changed);
+        let line = omissions.last_line(&format!("{done} of {count}"), flag);
+        return with_reference(line, &format!("Job: {digest}"));
     }
 
     Err(Failure::runtime(format!(

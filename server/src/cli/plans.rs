@@ -59,16 +59,24 @@ fn describe_action(plan: &Transaction, scope: &ZnodePath, cluster: &str) -> Stri
 }
 
 fn describe_job(plan: &Batches, scope: &ZnodePath, cluster: &str) -> String {
-    let source = plan.transfer.as_ref().map(|transfer| {
-        let path = one_line(transfer.comparison.source_path.as_str());
-        match &transfer.request.from {
-            TreeSource::Subtree {
-                cluster: Some(cluster),
-                ..
-            } => format!("{path} of cluster {} to ", one_line(cluster)),
-            _ => format!("{path} to "),
-        }
-    });
+    let comparison = plan
+        .transfer
+        .as_ref()
+        .and_then(|transfer| transfer.comparison.as_ref());
+    let source = plan
+        .transfer
+        .as_ref()
+        .zip(comparison)
+        .map(|(transfer, comparison)| {
+            let path = one_line(comparison.source_path.as_str());
+            match &transfer.request.from {
+                TreeSource::Subtree {
+                    cluster: Some(cluster),
+                    ..
+                } => format!("{path} of cluster {} to ", one_line(cluster)),
+                _ => format!("{path} to "),
+            }
+        });
 
     let mut text = format!(
         "Plan: {} {}{} in cluster {cluster}\n  Changes  {} (transactions: {})\n",
@@ -79,9 +87,9 @@ fn describe_job(plan: &Batches, scope: &ZnodePath, cluster: &str) -> String {
         plan.batches
     );
 
-    if let Some(transfer) = &plan.transfer {
-        text += &format!("  Compare  {}\n", summary(&transfer.comparison));
-        for difference in transfer.comparison.items.iter().take(MAX_LISTED_ZNODES) {
+    if let Some(comparison) = comparison {
+        text += &format!("  Compare  {}\n", summary(comparison));
+        for difference in comparison.items.iter().take(MAX_LISTED_ZNODES) {
             text += &format!("           {}", difference_line(difference));
         }
     } else {
@@ -143,6 +151,7 @@ pub(super) fn difference_line(difference: &ZnodeDifference) -> String {
         DifferenceKind::Data => "data",
         DifferenceKind::Acl => "ACL",
         DifferenceKind::DataAndAcl => "data and ACL",
+        DifferenceKind::Counter => "lower counter",
         DifferenceKind::Unknown => "unknown",
     };
     format!("{label:14}  {}\n", one_line(difference.path.as_str()))
@@ -154,6 +163,7 @@ pub(super) fn summary(comparison: &Comparison) -> String {
         only_in_target,
         different,
         unknown,
+        lower_counter,
         same,
     } = comparison.counts;
     let acls = if comparison.acls_compared {
@@ -161,9 +171,13 @@ pub(super) fn summary(comparison: &Comparison) -> String {
     } else {
         " ACLs were not compared."
     };
+    let counters = match lower_counter {
+        0 => String::new(),
+        count => format!("{count} with a lower sequence counter, "),
+    };
 
     format!(
-        "{only_in_source} only in source, {only_in_target} only in target, {different} different, \
+        "{only_in_source} only in source, {only_in_target} only in target, {different} different, {counters}\
          {unknown} masked or unreadable, {same} the same.{acls}"
     )
 }

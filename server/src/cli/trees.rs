@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use clap::Args;
 use serde_json::json;
 use tempfile::NamedTempFile;
-use zooscope::tree_file::MAX_FILE_BYTES;
+use zooscope::tree_file::{MAX_FILE_BYTES, Trailer};
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 use zooscope_protocol::compare::{Comparison, TreeSource, Upload};
 use zooscope_protocol::operation::PlanRequest;
@@ -16,11 +16,12 @@ use zooscope_protocol::{Action, View, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute};
 use super::client::{Client, ConnectionFlags, from_json};
+use super::completeness::{CompletenessFlag, Omissions};
 use super::files::FilesFlags;
 use super::moment::Moment;
 use super::plans::{difference_line, summary};
 use super::source::Source;
-use super::{Failure, print};
+use super::{Failure, folder, one_line, print};
 
 const DIFF_EXAMPLES: &str = "Examples:
   zooscope diff /app /app --source-cluster staging --cluster prod
@@ -40,6 +41,8 @@ pub(crate) struct ExportFlags {
     #[arg(long, value_name = "BOOL")]
     acl: Option<bool>,
     #[command(flatten)]
+    completeness: CompletenessFlag,
+    #[command(flatten)]
     files: FilesFlags,
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -57,7 +60,7 @@ pub(crate) struct DiffFlags {
     /// The cluster of the source. Default: that of the target.
     #[arg(long, value_name = "NAME", conflicts_with = "from")]
     source_cluster: Option<String>,
-    /// Use this export as the source.
+    /// Use this export or folder as the source.
     #[arg(long, conflicts_with_all = ["source", "source_cluster"])]
     file: Option<PathBuf>,
     /// Whether to compare ACLs. Default: up to 10,000 znodes.
@@ -77,9 +80,9 @@ pub(crate) struct DiffFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportFlags {
-    /// An export of Zooscope or ZooNavigator.
+    /// An export of Zooscope, ZooNavigator, zkui or zk-shell, or a folder of plain files.
     file: PathBuf,
-    /// The new path of its top znode. Default: its path in the file.
+    /// The new path of its top znode. Default: its path in the file, or the name of the folder below the root.
     #[arg(value_parser = ZnodePath::parse_openable)]
     target: Option<ZnodePath>,
     #[command(flatten)]
@@ -98,7 +101,7 @@ pub(crate) struct CopyFlags {
     #[arg(long, value_name = "NAME")]
     source_cluster: Option<String>,
     /// Delete the copied znodes at the source.
-    #[arg(long = "move")]
+    #[arg(long = "move", conflicts_with = "delete_surplus")]
     is_move: bool,
     #[command(flatten)]
     transfer: TransferFlags,
@@ -106,7 +109,7 @@ pub(crate) struct CopyFlags {
 
 #[derive(Debug, Args)]
 struct TransferFlags {
-    /// Replace znodes that are different in the target. By default they are kept.
+    /// Replace znodes that are different in the target. By default they are left out.
     #[arg(long)]
     replace: bool,
     /// Delete znodes that exist only in the target.
@@ -115,6 +118,8 @@ struct TransferFlags {
     /// Give new znodes the ACL of their parent, and keep existing ACLs.
     #[arg(long)]
     inherit_acls: bool,
+    #[command(flatten)]
+    completeness: CompletenessFlag,
     #[command(flatten)]
     action: ActionFlags,
 }
@@ -128,6 +133,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
 
     let client = connect(&flags.files, &flags.connection, None).await?;
     let (file, source) = read_export(&client, &flags.path, flags.acl).await?;
+    let trailer = Trailer::of_file(&file).context("the export is damaged")?;
 
     match &flags.output {
         Some(path) => {
@@ -136,6 +142,26 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
         None => drop(print(file)?),
     }
     source.report(false);
+
+    for path in &trailer.left_out.paths {
+        note!(
+            "  {}: its data or a password hash is masked or unreadable",
+            one_line(path.as_str())
+        );
+    }
+    let omissions = Omissions {
+        missing: trailer.left_out.count,
+        ephemerals: trailer.ephemerals,
+        lock_members: 0,
+    };
+
+    let saved = trailer
+        .znodes
+        .saturating_sub(omissions.missing + omissions.ephemerals);
+    note!(
+        "{}",
+        omissions.last_line(&format!("{saved} saved"), flags.completeness)?
+    );
     Ok(())
 }
 
@@ -344,7 +370,13 @@ pub(super) async fn import(flags: &ImportFlags) -> Result<(), Failure> {
         .request(from, flags.target.clone().unwrap_or(path));
     let request = PlanRequest::Action(Action::Import(transfer));
 
-    execute(&client, &request, &flags.transfer.action).await
+    execute(
+        &client,
+        &request,
+        flags.transfer.completeness,
+        &flags.transfer.action,
+    )
+    .await
 }
 
 pub(super) async fn copy(flags: &CopyFlags) -> Result<(), Failure> {
@@ -365,12 +397,18 @@ pub(super) async fn copy(flags: &CopyFlags) -> Result<(), Failure> {
     execute(
         &client,
         &PlanRequest::Action(action),
+        flags.transfer.completeness,
         &flags.transfer.action,
     )
     .await
 }
 
 async fn upload(client: &Client, path: &Path) -> Result<Upload, Failure> {
+    if path.is_dir() {
+        let file = folder::read(path).map_err(|error| Failure::usage(format!("{error:#}")))?;
+        return from_json(&client.upload(file).await?);
+    }
+
     let name = path.display();
     if path
         .metadata()

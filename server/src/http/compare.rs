@@ -9,10 +9,8 @@ use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource};
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::ClusterContext;
-use crate::compare::{compare, compare_znode};
+use crate::compare::{Kept, compare, compare_znode};
 
-/// Each comparison has all its differences in memory.
-const MAX_COMPARISONS: usize = 4;
 const DEFAULT_DIFFERENCES: u32 = 100;
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -49,9 +47,8 @@ pub(super) async fn differences(
     let after = query.after.unwrap_or(0) as usize;
     let limit = parse_limit(query.limit, DEFAULT_DIFFERENCES)?;
 
-    let permit = context.app.comparisons.acquire(Some(()), MAX_COMPARISONS);
-    let _permit = permit.ok_or(FileRefusal::TooManyComparisons)?;
-    let compared = compare(&context, &source, &target, query.acl).await?;
+    let kept = Kept::Page { after, limit };
+    let compared = compare(&context, &source, &target, query.acl, kept).await?;
 
     Ok(Json(compared.page(after, limit)))
 }

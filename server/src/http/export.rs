@@ -12,10 +12,11 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_cluster::zookeeper::Error;
+use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
-use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
 use zooscope_system::error_chain;
 
 use super::Problem;
@@ -26,11 +27,9 @@ use crate::access::visibility::VisibleRevision;
 use crate::app::ClusterContext;
 use crate::compare::MAX_DEFAULT_ACLS;
 use crate::compare::check_complete;
-use crate::quota::Permit;
+use crate::quota::SharedPermit;
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
-/// Each export keeps an old revision in memory.
-const MAX_EXPORTS: usize = 4;
 /// Lines are sent as soon as they have this size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
@@ -50,7 +49,7 @@ struct Export {
     next: Option<StoredZnode>,
     with_acls: bool,
     file: FileWriter,
-    _permit: Permit<()>,
+    _permit: SharedPermit,
 }
 
 /// If ZooKeeper does not answer, the response breaks off, so a file with its last line is complete.
@@ -62,14 +61,15 @@ pub(super) async fn export(
     check_same_site(&headers)?;
 
     let path = parse_path(&query.path)?;
+    let permit = acquire_permit(&context)?;
+
     let cluster = context.visible().at(query.at, query.zxid).await?;
     let revision = cluster.current_revision(&path).await?;
     let top = revision
         .get(&StoredQuery(&path))
         .ok_or_else(|| no_node(&path))?;
-    check_complete(&revision.get(&TreeQuery), &path)?;
-
-    let permit = acquire_permit(&context)?;
+    let tree = revision.get(&TreeQuery);
+    check_complete(&tree, &path)?;
 
     let znodes = top.descendants + 1;
     let header = Header {
@@ -78,7 +78,10 @@ pub(super) async fn export(
         revision: Some(revision.id()),
         at: cluster.now(),
         acl: query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS),
+        zxid: cluster.shown_zxid(),
+        certainty: cluster.certainty(),
     };
+    let lacks_data = tree.get(&path).is_some_and(lacks_data);
     let file = start_file(&context, &header, znodes).await?;
 
     let export = Export {
@@ -91,7 +94,14 @@ pub(super) async fn export(
         _permit: permit,
     };
 
-    Ok(download(&header, Body::from_stream(chunks(export))))
+    let body = Body::from_stream(chunks(export));
+    Ok(download(&header, lacks_data, body))
+}
+
+/// Whether a persistent znode of a subtree is masked or unreadable.
+fn lacks_data(top: &Znode) -> bool {
+    let is_persistent = top.stat().owner().is_none();
+    is_persistent && !top.readable() || top.children().any(|(_, child)| lacks_data(child))
 }
 
 /// Other sites can make a browser request an export, which reads from ZooKeeper and writes to the audit log.
@@ -102,9 +112,14 @@ pub(super) fn check_same_site(headers: &HeaderMap) -> Result<(), OriginRefusal> 
     }
 }
 
-pub(super) fn acquire_permit(context: &ClusterContext) -> Result<Permit<()>, RequestRefusal> {
-    let permit = context.app.exports.acquire(Some(()), MAX_EXPORTS);
-    permit.ok_or(RequestRefusal::TooManyExports)
+/// Each export keeps an old revision in memory, and adds an entry to the audit log.
+pub(super) fn acquire_permit(context: &ClusterContext) -> Result<SharedPermit, Refusal> {
+    let ClusterContext { app, principal, .. } = context;
+    let permit = app.exports.acquire(principal);
+    let permit = permit.ok_or(RequestRefusal::TooManyExports)?;
+
+    app.authorizer.count_export(principal)?;
+    Ok(permit)
 }
 
 /// Records the export in the audit log first.
@@ -126,11 +141,13 @@ pub(super) async fn start_file(
     FileWriter::new(header).map_err(|error| Problem::log("cannot start an export", &error))
 }
 
-pub(super) fn download(header: &Header, body: Body) -> Response {
+/// A browser shows nothing of a download but its name, so the name says if the file is incomplete.
+pub(super) fn download(header: &Header, is_incomplete: bool, body: Body) -> Response {
     let path = header.path.as_str().replace('/', "-");
     let mut time = header.at.to_string();
     time.retain(|c| c.is_ascii_alphanumeric());
-    let name = format!("{}{path}-{time}.jsonl.gz", header.cluster);
+    let suffix = if is_incomplete { "-incomplete" } else { "" };
+    let name = format!("{}{path}-{time}{suffix}.jsonl.gz", header.cluster);
 
     (file_headers("application/gzip", &name), body).into_response()
 }

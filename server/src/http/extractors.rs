@@ -24,7 +24,7 @@ use crate::app::{App, ClusterContext};
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// For bodies that name thousands of znodes or contain the data of one.
-pub(super) const MAX_LONG_BODY_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
 const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
 /// The query parameters.

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::operation::{
     ApprovalDecision, ApprovalRequired, Operation, OperationBody, OperationPlanBody, PlanRequest,
 };
@@ -24,12 +25,19 @@ pub(super) struct Id {
     id: String,
 }
 
-/// A page of the results of a job.
+/// A page of the results or the changes of a job.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ResultsQuery {
     after: Option<u32>,
     limit: Option<u32>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChangeQuery {
+    /// The position of the change in its job.
+    index: u32,
 }
 
 pub(super) async fn create(
@@ -52,6 +60,25 @@ pub(super) async fn get(
     let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
 
     Ok(Json(context.get(&id, after, limit).await?))
+}
+
+pub(super) async fn changes(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Query(query): Query<ResultsQuery>,
+) -> Result<Json<PlannedChanges>, Problem> {
+    let after = query.after.unwrap_or(0) as usize;
+    let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
+
+    Ok(Json(context.changes(&id, after, limit)?))
+}
+
+pub(super) async fn change(
+    context: ActionContext,
+    Path(Id { id }): Path<Id>,
+    Query(ChangeQuery { index }): Query<ChangeQuery>,
+) -> Result<Json<ChangeContent>, Problem> {
+    Ok(Json(context.change_content(&id, index as usize).await?))
 }
 
 /// The execution continues if the client disconnects.

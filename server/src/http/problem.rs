@@ -82,6 +82,7 @@ fn status(code: RefusalCode) -> StatusCode {
         RefusalCode::Changed
         | RefusalCode::PlanChanged
         | RefusalCode::Running
+        | RefusalCode::Overlaps
         | RefusalCode::Taken
         | RefusalCode::NotTaken
         | RefusalCode::OwnerAlive

@@ -65,14 +65,18 @@ pub(super) async fn saved(
         revision: None,
         at: first.at,
         acl: true,
+        zxid: None,
+        certainty: None,
     };
+    let is_masked = |line: &ZnodeLine| line.omitted == Some(Omission::Masked);
+    let is_incomplete = tree.lines.values().any(is_masked);
     let file = start_file(&context, &header, tree.lines.len() as u64).await?;
 
     let file = tokio::task::spawn_blocking(move || tree.write(file)).await;
     let file = file
         .unwrap_or_else(|error| Err(error.into()))
         .map_err(|error| Problem::log("cannot export saved znodes", &error))?;
-    Ok(download(&header, file.into()))
+    Ok(download(&header, is_incomplete, file.into()))
 }
 
 /// One entry for each transaction in this cluster, the oldest first.
@@ -104,7 +108,7 @@ impl SavedTree {
         }
 
         let line = self.lines.entry(path.clone()).or_insert_with(|| {
-            let mut line = placeholder(path.clone());
+            let mut line = ZnodeLine::placeholder(path.clone());
             line.acl = Some(snapshot.acl.to_vec()).filter(|acl| !acl.is_empty());
             line.session = stat.owner();
             line.children_created = stat.children_created();
@@ -142,7 +146,8 @@ impl SavedTree {
                 if !ancestor.is_within(&top) || self.lines.contains_key(&ancestor) {
                     break;
                 }
-                self.lines.insert(ancestor.clone(), placeholder(ancestor));
+                self.lines
+                    .insert(ancestor.clone(), ZnodeLine::placeholder(ancestor));
             }
         }
         Some(top)
@@ -157,10 +162,4 @@ impl SavedTree {
         }
         file.finish()
     }
-}
-
-fn placeholder(path: ZnodePath) -> ZnodeLine {
-    let mut line = ZnodeLine::new(path);
-    line.omitted = Some(Omission::NotSaved);
-    line
 }

@@ -11,7 +11,7 @@ use zooscope_model::views::SearchPageQuery;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{AuthMode, Timestamp, ZnodePath};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Query, bad_path, parse_limit};
@@ -19,8 +19,6 @@ use crate::app::ClusterContext;
 
 const MAX_QUERY_BYTES: usize = 1024;
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(250);
-const MAX_SEARCHES: usize = 4;
-const MAX_SEARCHES_PER_USER: usize = 2;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -47,15 +45,8 @@ pub(super) async fn search(
         .into());
     }
 
-    let searches = &context.app.searches;
-    let all = searches.acquire(Some(String::new()), MAX_SEARCHES);
-    let signed_in = context.principal.mode != AuthMode::None;
-    let own = searches.acquire(
-        signed_in.then(|| context.principal.subject.clone()),
-        MAX_SEARCHES_PER_USER,
-    );
-
-    let permits = all.zip(own).ok_or(RequestRefusal::TooManySearches)?;
+    let permits = context.app.searches.acquire(&context.principal);
+    let permits = permits.ok_or(RequestRefusal::TooManySearches)?;
 
     let cluster = context.visible().at(parameters.at, None).await?;
     let runtime = Handle::current();

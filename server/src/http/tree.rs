@@ -20,7 +20,7 @@ use super::download::file_headers;
 use super::extractors::{PathAtQuery, Query, VisibleCluster, parse_limit, parse_path};
 
 const DEFAULT_DATA_BYTES: usize = 256 * 1024;
-const MAX_DATA_BYTES: usize = 1024 * 1024;
+const MAX_DATA_BYTES: usize = 16 * 1024 * 1024;
 const MAX_VALUES: usize = 1_000;
 
 #[derive(Debug, Deserialize, JsonSchema)]

@@ -18,8 +18,6 @@ use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::tree_file::MAX_FILE_BYTES;
 
-/// Each upload occupies a thread.
-const MAX_UPLOADS: usize = 4;
 const MAX_QUEUED_CHUNKS: usize = 16;
 /// A client that sends nothing for this long is treated as if its file had ended.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -58,7 +56,7 @@ async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, P
     }
 
     let ClusterContext { app, principal, .. } = context;
-    let permit = app.running_uploads.acquire(Some(()), MAX_UPLOADS);
+    let permit = app.running_uploads.acquire(&principal);
     let permit = permit.ok_or(FileRefusal::TooManyUploads)?;
 
     let upload = tokio::task::spawn_blocking(move || {

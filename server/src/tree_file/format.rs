@@ -1,16 +1,20 @@
 //! The lines of the format `zooscope.tree.1`, and their writer.
 
-use std::io::{self, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 
 use flate2::Compression;
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::action::SetData;
+use zooscope_protocol::files::Certainty;
+use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) const FORMAT: &str = "zooscope.tree.1";
-/// The size of 1 MiB in base64. JSON escapes can make a text six times as long, and its line too long for the reader.
-const MAX_ESCAPED_TEXT_BYTES: usize = 1_400_000;
+/// About the size of the largest data in base64. JSON escapes can make a text six times as long, and its line too long for the reader.
+const MAX_ESCAPED_TEXT_BYTES: usize = SetData::MAX_DATA / 3 * 4;
+const MAX_NAMED_PATHS: usize = 20;
 
 /// The first line, without its key `format`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -22,6 +26,13 @@ pub struct Header {
     pub revision: Option<RevisionId>,
     pub at: Timestamp,
     pub acl: bool,
+    /// The last transaction in an export from a data directory. A running cluster has no single one: its mirror shows all writes that
+    /// were confirmed before the export began, and may show later ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zxid: Option<Zxid>,
+    /// Set with `zxid`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certainty: Option<Certainty>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -56,17 +67,32 @@ pub enum Omission {
     Masked,
     /// The console may not read the znode, so its children may be missing too.
     Unreadable,
-    /// The action did not change the data.
+    /// The file has the znode only as a parent, or for its ACL.
     NotSaved,
 }
 
 /// The last line.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Trailer {
-    pub(super) znodes: u64,
+pub struct Trailer {
+    pub znodes: u64,
     /// The hash of all lines between the header and the trailer.
     pub(super) sha256: String,
+    /// They are listed, but never imported.
+    #[serde(default)]
+    pub ephemerals: u64,
+    #[serde(default)]
+    pub left_out: LeftOut,
+}
+
+/// The persistent znodes that cannot be imported from a file, because it lacks their data or the password hashes of their ACLs.
+/// Their descendants cannot be imported either, and may be missing.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeftOut {
+    pub count: u64,
+    /// The first twenty.
+    pub paths: Vec<ZnodePath>,
 }
 
 /// Compresses a file in memory, piece by piece.
@@ -74,6 +100,8 @@ pub(super) struct Trailer {
 pub struct FileWriter {
     file: GzEncoder<Vec<u8>>,
     znodes: u64,
+    ephemerals: u64,
+    left_out: LeftOut,
     hash: Sha256,
 }
 
@@ -84,6 +112,20 @@ impl ZnodeLine {
             path,
             ..Self::default()
         }
+    }
+
+    pub fn placeholder(path: ZnodePath) -> Self {
+        Self {
+            omitted: Some(Omission::NotSaved),
+            ..Self::new(path)
+        }
+    }
+
+    /// Long data that is missing because its znode was deleted during the export does not count.
+    fn is_incomplete(&self) -> bool {
+        let mut acl = self.acl.iter().flatten();
+        matches!(self.omitted, Some(Omission::Masked | Omission::Unreadable))
+            || acl.any(AclEntry::lacks_password_hash)
     }
 
     /// `None` is null.
@@ -100,6 +142,20 @@ impl ZnodeLine {
             }
             _ => self.base64 = Some(Bytes(data.to_vec())),
         }
+    }
+}
+
+impl Trailer {
+    /// Reads the last line of a compressed file. Fails if the file is not complete.
+    pub fn of_file(file: &[u8]) -> io::Result<Self> {
+        let mut text = BufReader::new(GzDecoder::new(file));
+        let (mut last, mut next) = (Vec::new(), Vec::new());
+        while text.read_until(b'\n', &mut next)? > 0 {
+            std::mem::swap(&mut last, &mut next);
+            next.clear();
+        }
+
+        Ok(serde_json::from_slice(&last)?)
     }
 }
 
@@ -121,6 +177,8 @@ impl FileWriter {
         Ok(Self {
             file,
             znodes: 0,
+            ephemerals: 0,
+            left_out: LeftOut::default(),
             hash: Sha256::new(),
         })
     }
@@ -130,7 +188,15 @@ impl FileWriter {
         let line = json_line(znode)?;
         self.file.write_all(&line)?;
         self.hash.update(&line);
+
         self.znodes += 1;
+        if znode.session.is_some() {
+            self.ephemerals += 1;
+        } else if znode.is_incomplete() {
+            let LeftOut { count, paths } = &mut self.left_out;
+            *count += 1;
+            paths.extend((paths.len() < MAX_NAMED_PATHS).then(|| znode.path.clone()));
+        }
 
         Ok(line.len())
     }
@@ -145,6 +211,8 @@ impl FileWriter {
         let trailer = Trailer {
             znodes: self.znodes,
             sha256: hex::encode(self.hash.finalize()),
+            ephemerals: self.ephemerals,
+            left_out: self.left_out,
         };
         self.file.write_all(&json_line(&trailer)?)?;
         self.file.finish()

@@ -1,5 +1,6 @@
 //! Reads a file as a stream, within limits, and refuses it at its first error.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
@@ -14,12 +15,13 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
 use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
-use super::{TreeFile, zoonavigator};
+use super::{TreeFile, flat, foreign, zoonavigator};
 
 /// The limit before decompression.
 pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-pub(super) const MAX_LINE_BYTES: u64 = 2 * 1024 * 1024;
+/// Room for the largest data that the console writes, in base64.
+pub(super) const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
 const MAX_MESSAGE_CHARS: usize = 200;
 const MAX_CLUSTER_CHARS: usize = 100;
@@ -27,6 +29,8 @@ const MAX_CLUSTER_CHARS: usize = 100;
 const ZNODE_OVERHEAD_BYTES: usize = 256;
 /// The additional memory of a znode with children: one node of a B-tree.
 const DIRECTORY_OVERHEAD_BYTES: usize = 640;
+/// How much of a file decides its format.
+const FORMAT_BYTES: u64 = 32;
 const GZIP_FIRST_BYTE: u8 = 0x1f;
 const ALL_PERMISSIONS: u32 = 31;
 
@@ -44,11 +48,11 @@ pub(super) struct FileBuilder<'a> {
     reserve: &'a mut dyn FnMut(usize) -> bool,
 }
 
-struct Lines<R> {
+pub(super) struct Lines<R> {
     text: R,
     /// With its line break.
     line: Vec<u8>,
-    number: u64,
+    pub(super) number: u64,
 }
 
 /// Fails after a number of bytes. `Read::take` would report a normal end.
@@ -57,7 +61,13 @@ struct Limited<R> {
     bytes_left: u64,
 }
 
-/// Reads an export of this console or of ZooNavigator, with or without gzip. Blocks.
+/// Fails if one znode is too long, because the JSON parser keeps a whole string in memory.
+pub(super) struct ZnodeLimit<'a, R> {
+    pub(super) text: R,
+    pub(super) znode_bytes: &'a Cell<u64>,
+}
+
+/// Reads an export of this console or of another tool, with or without gzip. Blocks.
 ///
 /// `reserve` is called with the memory in bytes that each znode needs, and returns whether there is that much.
 pub fn read(
@@ -72,29 +82,40 @@ pub fn read(
     } else {
         Box::new(input)
     };
-    let mut text = BufReader::new(Limited {
+    let mut input = Limited {
         input,
         bytes_left: MAX_TEXT_BYTES,
-    });
+    };
+
+    // An upload can arrive in pieces of any size.
+    let mut start = Vec::new();
+    let read = input.by_ref().take(FORMAT_BYTES).read_to_end(&mut start);
+    read.map_err(at_start)?;
+    let text = BufReader::new(start.as_slice().chain(input));
 
     let mut builder = FileBuilder {
         file: TreeFile::default(),
         distinct_acls: HashSet::new(),
         reserve,
     };
-    match text.fill_buf().map_err(at_start)?.first() {
-        Some(b'[') => zoonavigator::read(text, &mut builder)?,
-        Some(b'{') => {
-            let mut lines = Lines {
-                text,
-                line: Vec::new(),
-                number: 0,
-            };
+    let mut characters = start.iter().filter(|byte| !byte.is_ascii_whitespace());
+
+    match [(); 3].map(|()| characters.next().copied()) {
+        [Some(b'{'), Some(b'"'), Some(b'/')] => flat::read_zk_shell(text, &mut builder)?,
+        [Some(b'{'), ..] => {
+            let mut lines = Lines::new(text);
             read_lines(&mut lines, &mut builder).map_err(|error| error.at(lines.number))?;
+            return Ok(builder.file);
+        }
+        [Some(b'['), ..] => zoonavigator::read(text, &mut builder)?,
+        [Some(b'#' | b'/'), ..] | [Some(b'-'), Some(b'/'), _] => {
+            flat::read_zkui(text, &mut builder)?
         }
         _ => return Err(ReadError::from(FileDefect::UnknownFormat).at(1)),
     }
 
+    foreign::add_counters(&mut builder.file);
+    foreign::leave_out_lock_members(&mut builder.file);
     Ok(builder.file)
 }
 
@@ -107,6 +128,7 @@ fn read_lines(
     builder.file.cluster = Some(header.cluster.chars().take(MAX_CLUSTER_CHARS).collect());
     builder.file.exported_at = Some(header.at);
     builder.file.has_acls = header.acl;
+    builder.file.certainty = header.certainty;
 
     let mut hash = Sha256::new();
     let trailer: Trailer = loop {
@@ -154,7 +176,7 @@ fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
 }
 
 /// The parser's message can quote any amount of the file, and ends with a line number that is wrong for a single line.
-pub(super) fn invalid_json(error: &serde_json::Error) -> FileDefect {
+fn invalid_json(error: &serde_json::Error) -> FileDefect {
     let message = error.to_string();
     let position = format!(" at line {} column {}", error.line(), error.column());
     let message = message.strip_suffix(&position).unwrap_or(&message);
@@ -166,7 +188,16 @@ pub(super) fn invalid_json(error: &serde_json::Error) -> FileDefect {
 }
 
 impl<R: BufRead> Lines<R> {
-    fn next(&mut self) -> Result<&[u8], ReadError> {
+    pub(super) fn new(text: R) -> Self {
+        Self {
+            text,
+            line: Vec::new(),
+            number: 0,
+        }
+    }
+
+    /// Empty at the end.
+    pub(super) fn next(&mut self) -> Result<&[u8], ReadError> {
         self.line.clear();
         self.number += 1;
 
@@ -187,6 +218,18 @@ impl<R: Read> Read for Limited<R> {
         let bytes_left = self.bytes_left.checked_sub(length as u64);
         self.bytes_left = bytes_left.ok_or(io::ErrorKind::FileTooLarge)?;
 
+        Ok(length)
+    }
+}
+
+impl<R: Read> Read for ZnodeLimit<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.text.read(buffer)?;
+        self.znode_bytes.set(self.znode_bytes.get() + length as u64);
+
+        if self.znode_bytes.get() > MAX_LINE_BYTES {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
         Ok(length)
     }
 }
@@ -225,14 +268,17 @@ impl FileBuilder<'_> {
         Ok(())
     }
 
+    pub(super) fn check_depth(path: &ZnodePath) -> Result<(), FileDefect> {
+        let max = Tree::MAX_DEPTH as u64;
+        match path.depth() > Tree::MAX_DEPTH {
+            true => Err(FileDefect::PathTooDeep { max }),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the memory in bytes that the znode adds to its ancestors.
     fn check_position(&self, path: &ZnodePath, is_top: bool) -> Result<usize, FileDefect> {
-        let depth = path.depth();
-        if depth > Tree::MAX_DEPTH {
-            return Err(FileDefect::PathTooDeep {
-                max: Tree::MAX_DEPTH as u64,
-            });
-        }
+        Self::check_depth(path)?;
         if !path.is_within(&self.file.top) {
             return Err(FileDefect::PathOutsideTop);
         }
@@ -240,7 +286,7 @@ impl FileBuilder<'_> {
         match (is_top, *path == self.file.top) {
             (true, true) => {
                 let ancestor_bytes = ZNODE_OVERHEAD_BYTES + DIRECTORY_OVERHEAD_BYTES;
-                return Ok(depth * ancestor_bytes + path.as_str().len());
+                return Ok(path.depth() * ancestor_bytes + path.as_str().len());
             }
             (true, false) => return Err(FileDefect::ParentMissing),
             (false, true) => return Err(FileDefect::DuplicatePath),
@@ -277,7 +323,7 @@ impl FileBuilder<'_> {
         Ok(acl)
     }
 
-    fn reserve(&mut self, bytes: usize) -> Result<(), ReadError> {
+    pub(super) fn reserve(&mut self, bytes: usize) -> Result<(), ReadError> {
         (self.reserve)(bytes)
             .then_some(())
             .ok_or(ReadError::NoMemory)
@@ -331,6 +377,18 @@ fn take_record(line: &mut ZnodeLine, number: Zxid) -> Result<Record, FileDefect>
 }
 
 impl ReadError {
+    /// `znode_bytes` is the count of a [`ZnodeLimit`].
+    pub(super) fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
+        if znode_bytes > MAX_LINE_BYTES {
+            let max_bytes = MAX_LINE_BYTES;
+            FileDefect::ZnodeTooLarge { max_bytes }.into()
+        } else if error.is_io() || error.is_eof() {
+            io::Error::from(error).into()
+        } else {
+            invalid_json(&error).into()
+        }
+    }
+
     pub(super) fn at(self, line: u64) -> FileRefusal {
         match self {
             Self::Defect(defect) => FileRefusal::InvalidFile { line, defect },

@@ -4,18 +4,15 @@
 
 use std::cell::Cell;
 use std::fmt;
-use std::io::{self, BufRead, Read};
+use std::io::BufRead;
 
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use zooscope_model::Record;
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
 use super::format::ZnodeLine;
-use super::reader::{FileBuilder, MAX_LINE_BYTES, ReadError, invalid_json};
-
-const SEQUENCE_DIGITS: usize = 10;
+use super::reader::{FileBuilder, ReadError, ZnodeLimit};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -59,14 +56,9 @@ struct Siblings<'p, 'a, 'b> {
 /// One of these trees.
 struct Subtree<'p, 'a, 'b>(Siblings<'p, 'a, 'b>);
 
-/// Fails if one znode is too long, because the JSON parser keeps a whole string in memory.
-struct ZnodeLimit<'a, R> {
-    text: R,
-    znode_bytes: &'a Cell<u64>,
-}
-
 pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<(), FileRefusal> {
     builder.file.has_acls = true;
+    builder.file.may_have_ephemerals = true;
 
     let znode_bytes = &Cell::new(0);
     let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_bytes });
@@ -87,24 +79,14 @@ pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<
         Ok(()) => Ok(()),
         Err(error) => {
             let line = error.line().max(1) as u64;
-            Err(parser.cause(error).at(line))
+            let cause = parser.error;
+            let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_bytes.get()));
+            Err(cause.at(line))
         }
     }
 }
 
 impl Parser<'_, '_> {
-    fn cause(self, error: serde_json::Error) -> ReadError {
-        match self.error {
-            Some(cause) => cause,
-            None if self.znode_bytes.get() > MAX_LINE_BYTES => FileDefect::ZnodeTooLarge {
-                max_bytes: MAX_LINE_BYTES,
-            }
-            .into(),
-            None if error.is_io() || error.is_eof() => io::Error::from(error).into(),
-            None => invalid_json(&error).into(),
-        }
-    }
-
     fn add(&mut self, znode: ExportedZnode, parent: Option<&ZnodePath>) -> Result<(), ReadError> {
         self.znode_bytes.set(0);
 
@@ -129,25 +111,6 @@ impl Parser<'_, '_> {
             ..ZnodeLine::new(znode.path)
         })
     }
-
-    fn set_counter(&mut self, path: &ZnodePath, counter: i32) {
-        let tree = &mut self.builder.file.tree;
-        let Some(znode) = tree.get(path) else { return };
-
-        let mut record = Record::clone(znode.record());
-        record.stat.cversion = counter.wrapping_mul(2);
-        tree.put(path, record);
-    }
-}
-
-/// The lowest counter of a parent that can have numbered this name. 0 if the name has no number.
-fn counter_after(name: &str) -> i32 {
-    let start = name.len().checked_sub(SEQUENCE_DIGITS);
-    let digits = start.and_then(|start| name.get(start..));
-    let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-
-    let number = digits.and_then(|digits| digits.parse::<i32>().ok());
-    number.map_or(0, |number| number.saturating_add(1))
 }
 
 impl From<ExportedAclEntry> for AclEntry {
@@ -182,35 +145,30 @@ impl<'de> Visitor<'de> for Siblings<'_, '_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut trees: A) -> Result<(), A::Error> {
         let Self { parser, parent } = self;
 
-        let mut counter = 0;
-        while let Some(path) = trees.next_element_seed(Subtree(Siblings { parser, parent }))? {
-            counter = counter.max(counter_after(path.name()));
-        }
-
-        // The next sequential child must come after the exported ones.
-        if let Some(parent) = parent.filter(|_| counter > 0) {
-            parser.set_counter(parent, counter);
-        }
+        while trees
+            .next_element_seed(Subtree(Siblings { parser, parent }))?
+            .is_some()
+        {}
         Ok(())
     }
 }
 
 impl<'de> DeserializeSeed<'de> for Subtree<'_, '_, '_> {
-    type Value = ZnodePath;
+    type Value = ();
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ZnodePath, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         deserializer.deserialize_map(self)
     }
 }
 
 impl<'de> Visitor<'de> for Subtree<'_, '_, '_> {
-    type Value = ZnodePath;
+    type Value = ();
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object with `h` and `t`")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<ZnodePath, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let Self(Siblings { parser, parent }) = self;
 
         expect_key(&mut map, "h")?;
@@ -225,9 +183,7 @@ impl<'de> Visitor<'de> for Subtree<'_, '_, '_> {
         map.next_value_seed(Siblings {
             parser,
             parent: Some(&path),
-        })?;
-
-        Ok(path)
+        })
     }
 }
 
@@ -235,17 +191,5 @@ fn expect_key<'de, A: MapAccess<'de>>(map: &mut A, key: &'static str) -> Result<
     match map.next_key::<String>()? {
         Some(found) if found == key => Ok(()),
         _ => Err(A::Error::missing_field(key)),
-    }
-}
-
-impl<R: Read> Read for ZnodeLimit<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.text.read(buffer)?;
-        self.znode_bytes.set(self.znode_bytes.get() + length as u64);
-
-        if self.znode_bytes.get() > MAX_LINE_BYTES {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
-        Ok(length)
     }
 }

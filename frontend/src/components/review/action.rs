@@ -1,7 +1,7 @@
 //! A single action in the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExecutionResult, GiveBack, Restore};
+use zooscope_protocol::action::{ExecutionResult, GiveBack, OperationPlan, Restore};
 use zooscope_protocol::{Action, Outcome};
 
 use super::plan_view::{details, holds_now, summary};
@@ -18,17 +18,18 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     let target = replan_on_change(review, dialog.stage, move || dialog.plan());
 
     // The last stage has no plan.
-    let can_undo = RwSignal::new(false);
+    let last_plan = StoredValue::new(None);
     Effect::new(move || {
         if let Some(body) = dialog.stage.read().plan() {
-            can_undo.set(promises_undo(&body.plan));
+            last_plan.set_value(Some(body.plan.clone()));
         }
     });
 
     let result = move || match &*dialog.stage.read() {
         Stage::Finished(result) => {
-            let can_undo = can_undo.get_untracked() && result.outcome == Outcome::Done;
-            Some(result_view(dialog, review, target, result, can_undo))
+            let plan = last_plan.read_value();
+            let done = plan.as_ref().filter(|_| result.outcome == Outcome::Done);
+            Some(result_view(dialog, review, target, result, done))
         }
         _ => None,
     };
@@ -96,13 +97,23 @@ fn alternative(review: ActionReview) -> Option<Review> {
     }
 }
 
+/// `done` is the plan, if it was executed.
 fn result_view(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
     target: ViewHandle,
     result: &ExecutionResult,
-    can_undo: bool,
+    done: Option<&OperationPlan>,
 ) -> AnyView {
+    let can_undo = done.is_some_and(promises_undo);
+    let excluded = done
+        .map(OperationPlan::excluded_count)
+        .filter(|count| *count > 0);
+    let incomplete = excluded.map(|count| {
+        let znodes = text::many(count.into(), "znode was", "znodes were");
+        view! { <p class="warn" data-testid="plan-incomplete">{format!("Incomplete: {znodes} left out.")}</p> }
+    });
+
     let close_button = NodeRef::new();
     focus_without_scrolling(close_button);
 
@@ -119,6 +130,7 @@ fn result_view(
     view! {
         <div class="sheet-read">
             {result_panel(result, move || result_text(&review.read_value(), target))}
+            {incomplete}
             <div class="sheet-actions">
                 <button type="button" class="button solid" data-testid="plan-close" node_ref=close_button on:click=move |_| dialog.close()>
                     "Close"

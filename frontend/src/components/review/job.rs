@@ -4,17 +4,15 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
-use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkProgress, BulkResult, BulkState, TransferPlan,
-};
+use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkResult, BulkState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{AclEntry, View};
 
+use super::changes::change_list;
 use super::{Content, Dialog};
-use crate::api::ComparedTrees;
 use crate::components::{
-    button, comparison_view, dialog_section, dynamic, footnote, level_mark, path_list, prose,
-    sentences, skeleton, warning_list, when,
+    button, comparison_totals, dialog_section, dynamic, level_mark, path_list, prose, sentences,
+    skeleton, warning_list, when,
 };
 use crate::format::{Level, format_number, visible_name};
 use crate::router::{Page, Route};
@@ -30,7 +28,8 @@ pub(super) fn content(dialog: Dialog) -> Content {
     let cluster = dialog.review.read_value().cluster().to_owned();
     let plan = move || {
         let body = dialog.shown_plan.read();
-        job_plan(dialog.review.read_value().cluster(), &body.as_ref()?.plan)
+        let plan = &body.as_ref()?.plan;
+        untrack(|| job_plan(dialog.review.read_value().cluster(), &plan.digest, plan))
     };
 
     let started = Memo::new(move |_| match &*dialog.stage.read() {
@@ -54,8 +53,8 @@ pub(super) fn content(dialog: Dialog) -> Content {
     }
 }
 
-/// `None` for a single action.
-pub(crate) fn job_plan(cluster: &str, plan: &OperationPlan) -> Option<AnyView> {
+/// `id` is that of the operation, or for its owner the digest. `None` for a single action.
+pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<AnyView> {
     let work = plan.batches()?;
     let unit = match work.action {
         BulkAction::Delete {} | BulkAction::SetAcl { .. } | BulkAction::Restore {} => "Znodes",
@@ -64,11 +63,14 @@ pub(crate) fn job_plan(cluster: &str, plan: &OperationPlan) -> Option<AnyView> {
     };
 
     let transfer = work.transfer.as_deref();
-    let znodes = match transfer {
-        Some(transfer) => Some(transfer_comparison(cluster, transfer)),
-        None => {
-            (!work.selected.is_empty()).then(|| path_list("Selected", &work.selected, work.count))
-        }
+    let comparison = transfer.and_then(|transfer| transfer.comparison.as_ref());
+    let comparison =
+        comparison.map(|comparison| dialog_section("Comparison", comparison_totals(comparison)));
+
+    let writes_data = transfer.is_some() || work.action == BulkAction::Restore {};
+    let znodes = match writes_data {
+        true => dialog_section("Changes", change_list(cluster, id)),
+        false => path_list("Selected", &work.selected, work.count),
     };
 
     let view = view! {
@@ -83,7 +85,8 @@ pub(crate) fn job_plan(cluster: &str, plan: &OperationPlan) -> Option<AnyView> {
         {(plan.excluded_count() > 0).then(|| skipped_items(plan))}
         {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings, &plan.notes)}
-        {znodes}
+        {comparison}
+        {(work.count > 0).then_some(znodes)}
     };
     Some(view.into_any())
 }
@@ -125,24 +128,6 @@ fn transfer_facts(transfer: &Transfer) -> AnyView {
     let row =
         |(name, value): (&'static str, &str)| view! { <dt>{name}</dt><dd>{value.to_owned()}</dd> };
     rows.into_iter().map(row).collect_view().into_any()
-}
-
-fn transfer_comparison(cluster: &str, transfer: &TransferPlan) -> AnyView {
-    let trees = ComparedTrees {
-        cluster: cluster.to_owned(),
-        source: transfer.request.from.clone(),
-        target: transfer.request.to.clone(),
-    };
-
-    let comparison = &transfer.comparison;
-    let note = comparison
-        .next
-        .map(|_| footnote("Only the first differences are listed. The Compare page has all."));
-
-    dialog_section(
-        "Comparison",
-        view! { {comparison_view(trees, comparison)} {note} },
-    )
 }
 
 fn skipped_items(plan: &OperationPlan) -> AnyView {
@@ -217,16 +202,18 @@ pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
     };
 
-    let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
+    let state = Memo::new(move |_| progress.read().as_ref().map(text::bulk_state));
+    let has_excluded = move || read(|job| job.excluded) > 0;
     let count = move || read(|job| job.count).to_string();
     let processed = move || f64::from(read(|job| job.count.saturating_sub(job.left)));
 
     view! {
-        <p class="strong" role="status">{dynamic(move || state.get().map(text::bulk_state))}</p>
+        <p class="strong" role="status">{dynamic(move || state.get())}</p>
         <progress max=count prop:value=processed aria-label="Progress"></progress>
         <dl class="figures">
             {figure("Done", "bulk-done", |job| job.done)}
             {figure("Changed in the meantime", "bulk-changed", |job| job.changed)}
+            {when(has_excluded, move || figure("Left out by the plan", "bulk-excluded", |job| job.excluded))}
             {figure("Failed", "bulk-failed", |job| job.failed)}
             {figure("Unknown", "bulk-unknown", |job| job.unknown)}
             {figure("Remaining", "bulk-to-do", |job| job.left)}

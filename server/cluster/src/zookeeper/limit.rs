@@ -6,7 +6,9 @@ use zooscope_protocol::{AclEntry, ZnodePath};
 use super::{ServerKind, Write};
 
 /// The default of `jute.maxbuffer`. Clients cannot ask for the real value.
-const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 1;
+const DEFAULT_REQUEST_BYTES: usize = 1024 * 1024 - 1;
+/// The console's own ceiling, for servers with a raised limit.
+pub(super) const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// Before 3.6, a server accepts requests that then exceed the same limit on their way to its peers and its log (ZOOKEEPER-3496).
 const MAX_OLD_REQUEST_BYTES: usize = 512 * 1024;
 
@@ -25,6 +27,8 @@ const CONSOLE_ACL_BYTES: usize = 6 * INT_BYTES + "authworldanyone".len();
 pub struct RequestLimit {
     /// The largest sum of the sizes of a transaction's writes: the limit of a request, less the frame of a transaction.
     pub max_bytes: usize,
+    /// Like `max_bytes`, for a server with the default `jute.maxbuffer`.
+    pub default_bytes: usize,
     chroot_bytes: usize,
 }
 
@@ -41,8 +45,10 @@ impl RequestLimit {
             chroot.as_str().len()
         };
 
+        let frame_bytes = REQUEST_HEADER_BYTES + MULTI_HEADER_BYTES;
         Self {
-            max_bytes: request_bytes - REQUEST_HEADER_BYTES - MULTI_HEADER_BYTES,
+            max_bytes: request_bytes - frame_bytes,
+            default_bytes: request_bytes.min(DEFAULT_REQUEST_BYTES) - frame_bytes,
             chroot_bytes,
         }
     }

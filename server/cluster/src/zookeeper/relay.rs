@@ -35,6 +35,7 @@ use self::handshake::ConnectFailure;
 use self::replies::{PendingReads, mark_null_data};
 pub(super) use self::requests::NULL_DATA;
 use self::requests::forward_requests;
+use super::limit::MAX_REQUEST_BYTES;
 use super::{ConnectOptions, Credentials, KerberosLogin, Server, srvr};
 
 type ServerStream = Either<TcpStream, TlsStream<TcpStream>>;
@@ -44,8 +45,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long answers are still forwarded after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 * 1024;
-/// Far more than the console sends.
-const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// An event contains one path, and ZooKeeper limits requests to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
 /// The four-letter words that are forwarded. The client sends `isro` to find a server that accepts writes.

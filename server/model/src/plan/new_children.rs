@@ -47,6 +47,15 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
     children
 }
 
+/// The znode with which a consumer claims an item. `None` for other znodes, and if claims have other names than their items.
+pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
+    let (_, queue) = queue_with_items(state, &item.parent()?)?;
+    let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
+
+    let claims = queue.claims.as_ref().filter(|_| has_same_names)?;
+    claims.child(item.name()).ok()
+}
+
 impl NewChildren {
     /// Returns the znode with which a consumer would claim a child of this name.
     ///

@@ -104,6 +104,12 @@ pub fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<Zno
         .find(|path| state.lock(path).is_some())
 }
 
+/// The lock, semaphore or election that a znode holds or waits for.
+pub fn lock_of_member(state: &ClusterState, znode: &ZnodePath) -> Option<ZnodePath> {
+    let owner = owner(state, znode).filter(|owner| owner.is_member)?;
+    (owner.lock_or_queue.kind() != DirectoryKind::Queue).then_some(owner.path)
+}
+
 /// The kind and the path of the lock or queue whose members are the children of a directory.
 pub fn recipe_directory(
     state: &ClusterState,

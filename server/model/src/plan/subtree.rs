@@ -99,6 +99,69 @@ pub fn deletable_tree<'a>(
     target: &Target,
     limit: TreeLimit,
 ) -> Result<CheckedTree<'a>, Refusal> {
+    let mut tree = readable_tree(state, target, limit)?;
+    let CheckedTree {
+        znodes, warnings, ..
+    } = &mut tree;
+
+    warnings.extend(check_unused(state, znodes)?);
+    warnings.extend(recipe_warnings(state, znodes, SubtreeChange::Delete));
+
+    let mut owners = BTreeMap::<SessionId, usize>::new();
+    for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
+        *owners.entry(owner).or_default() += 1;
+    }
+
+    warnings.extend(ephemerals_warning(&owners));
+    Ok(tree)
+}
+
+/// Like [`deletable_tree`], but it only warns about locks and queues in use. A move leaves their ephemeral znodes alone.
+///
+/// # Errors
+/// Those of [`deletable_tree`], except that about use.
+pub fn movable_tree<'a>(
+    state: &'a ClusterState,
+    target: &Target,
+    limit: TreeLimit,
+) -> Result<CheckedTree<'a>, Refusal> {
+    let mut tree = readable_tree(state, target, limit)?;
+    let CheckedTree {
+        znodes, warnings, ..
+    } = &mut tree;
+
+    let recipes = znodes.iter().filter_map(|(path, _)| {
+        let recipe = LockOrQueue::at(state, path)?;
+        Some((recipe.directory(path), recipe.is_in_use()))
+    });
+    let mut recipes: Vec<_> = recipes.collect();
+    recipes.sort_by_key(|(_, is_in_use)| !is_in_use);
+
+    let mut protection = recipe_warnings(state, znodes, SubtreeChange::Delete);
+    protection.retain(|warning| matches!(warning, Warning::Protection { .. }));
+    warnings.extend(protection);
+
+    if let Some(&(_, is_in_use)) = recipes.first() {
+        let mut named: Vec<_> = recipes.into_iter().map(|(recipe, _)| recipe).collect();
+        let more = truncate(&mut named, MAX_NAMED);
+
+        warnings.retain(|warning| !matches!(warning, Warning::UsedByClients { .. }));
+        warnings.push(Warning::MovesRecipes {
+            named,
+            more,
+            is_in_use,
+        });
+    }
+
+    Ok(tree)
+}
+
+/// The checks and statements of a deletion that do not depend on the locks and queues in the subtree.
+fn readable_tree<'a>(
+    state: &'a ClusterState,
+    target: &Target,
+    limit: TreeLimit,
+) -> Result<CheckedTree<'a>, Refusal> {
     let root = current_znode(state, target)?;
     let mut warnings = check_change(state, &target.path)?;
 
@@ -114,16 +177,6 @@ pub fn deletable_tree<'a>(
     if let Some((path, _)) = znodes.iter().find(|(_, znode)| !znode.readable()) {
         return Err(ZnodeRefusal::DescendantUnreadable { path: path.into() }.into());
     }
-
-    warnings.extend(check_unused(state, &znodes)?);
-    warnings.extend(recipe_warnings(state, &znodes, SubtreeChange::Delete));
-
-    let mut owners = BTreeMap::<SessionId, usize>::new();
-    for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
-        *owners.entry(owner).or_default() += 1;
-    }
-
-    warnings.extend(ephemerals_warning(&owners));
 
     let mut effects = vec![Effect::ZnodesDeleted {
         count: saturating_u32(znodes.len()),

@@ -32,6 +32,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
         warnings.push(Warning::InvalidJson);
     }
+    warnings.extend(size_warning(path, data.len()));
 
     let old_size = data_size(znode);
     let new_size = saturating_u32(data.len());
@@ -93,6 +94,8 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     }
 
     let mut warnings = check_new_child(state, &parent, path)?;
+    warnings.extend(size_warning(path, data.0.len()));
+
     let mut effects = vec![Effect::IsCreated {
         size: saturating_u32(data.0.len()),
         acl_of: FactPath::from(&parent),
@@ -146,6 +149,14 @@ fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
         }
         _ => Ok(()),
     }
+}
+
+/// The warning for new data that a server with the default limit may refuse. `size` is in bytes.
+pub fn size_warning(path: &ZnodePath, size: usize) -> Option<Warning> {
+    (size > SetData::DEFAULT_MAX_DATA).then(|| Warning::AboveDefaultSize {
+        path: path.into(),
+        size: saturating_u32(size),
+    })
 }
 
 fn check_size(data: &[u8]) -> Result<(), Refusal> {

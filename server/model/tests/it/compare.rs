@@ -34,13 +34,13 @@ fn tree<'a>(znodes: impl IntoIterator<Item = (&'a str, Record)>) -> Tree {
 fn compare(source: (&Tree, &str), target: (&Tree, &str)) -> (Listed, u64) {
     let sides = [source, target].map(|(tree, top)| (tree, ZnodePath::parse(top).unwrap()));
     let [source, target] = sides.each_ref().map(|(tree, top)| Subtree { tree, top });
-    let result = compare_trees(source, target, EqualZnodes::Truncated).unwrap();
 
-    let listed = result
-        .listed
-        .iter()
-        .map(|znode| (znode.path.to_string(), znode.kind));
-    (listed.collect(), result.same)
+    let mut listed = Vec::new();
+    let same = compare_trees(source, target, EqualZnodes::Truncated, &mut |znode| {
+        listed.push((znode.path.to_string(), znode.kind));
+        std::ops::ControlFlow::Continue(())
+    });
+    (listed, same.unwrap())
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub struct Transfer {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DifferentZnodes {
-    /// A move also keeps such a znode at the source.
+    /// Such a znode is left out. A move also keeps it at the source.
     #[default]
     Keep,
     Replace,
@@ -40,6 +40,7 @@ pub enum DifferentZnodes {
 pub enum SurplusZnodes {
     #[default]
     Keep,
+    /// Not for a move: after an interruption, the znodes that it has already moved exist only in the target.
     Delete,
 }
 

@@ -84,8 +84,10 @@ impl SetAcl {
 }
 
 impl SetData {
-    /// The maximum size of the data in bytes. ZooKeeper accepts requests of 1,048,575 bytes by default.
-    pub const MAX_DATA: usize = 1_000_000;
+    /// The maximum size of the data in bytes.
+    pub const MAX_DATA: usize = 16_000_000;
+    /// Larger data needs servers with a raised `jute.maxbuffer`. By default they accept requests of 1,048,575 bytes.
+    pub const DEFAULT_MAX_DATA: usize = 1_000_000;
 }
 
 #[cfg(test)]

@@ -58,6 +58,8 @@ impl Wording for Effect {
             Self::SourceDeleted { cluster, path, count, kept } => source_deleted(cluster.text(), path, *count, *kept),
             Self::EphemeralsStay { count: 1 } => "1 ephemeral znode stays behind.".into(),
             Self::EphemeralsStay { count } => format!("{count} ephemeral znodes stay behind."),
+            Self::LockMembersStay { count: 1, lock } => format!("1 member of the lock `{}` stays behind, because it would block its clients.", lock.text()),
+            Self::LockMembersStay { count, lock } => format!("{count} members of locks stay behind, because they would block their clients. The first belongs to `{}`.", lock.text()),
             Self::AclsInherited => "New znodes get the ACL of their parent.".into(),
             Self::AclsRestored { count: 1 } => "The old ACL is written back.".into(),
             Self::AclsRestored { count } => format!("The old ACLs of {count} znodes are written back."),
@@ -222,7 +224,7 @@ fn target_written(created: u32, edited: u32, acls: u32, deleted: u32) -> String 
 
 fn source_deleted(cluster: &str, path: &FactPath, count: u32, kept: u32) -> String {
     let deleted = format!(
-        "After copying, this deletes {} of `{}` in the cluster {cluster}.",
+        "This deletes {} of `{}` in the cluster {cluster}, each only if the target has an equal copy.",
         counted(count, "znode"),
         path.text()
     );

@@ -7,6 +7,7 @@ use crate::action::{
     Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
     Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
 };
+use crate::finding::QuotaUnit;
 
 impl Wording for Warning {
     fn sentence(&self) -> String {
@@ -72,6 +73,20 @@ impl Wording for Warning {
                 "Items may be lost. For {}, the target already has one with the same name and data, so the move only deletes them. That is right if an earlier run has copied them.",
                 counted(*count, "sequential znode")
             ),
+            Self::MovesRecipes { named, more, is_in_use } => moves_recipes(named, *more, *is_in_use),
+            Self::MoveBetweenClusters => "Znodes can end up in both clusters. ZooKeeper has no transaction for two clusters, so each \
+                 batch is first copied, and then deleted at the source. If the console stops in between, repeat the move. If a client \
+                 changes or consumes a znode in between, its copy stays, and the result names it.".into(),
+            Self::EnsembleUnconfirmed => "This may be another ZooKeeper. Nothing shows that the action ran on this ensemble with \
+                 this chroot, so the undo only creates znodes.".into(),
+            Self::AboveDefaultSize { path, size } => format!(
+                "ZooKeeper may refuse this. `{}` gets {size} bytes, and a server accepts about 1 MB unless `jute.maxbuffer` is raised. All servers and all clients of this znode need the higher limit.",
+                path.text()
+            ),
+            Self::AboveHardQuota { path, unit, limit, needed } => above_hard_quota(path, *unit, *limit, *needed),
+            Self::EphemeralsUnknown => "Ephemeral znodes become persistent. This format does not say which znodes were ephemeral, so \
+                 the console leaves out only the members of locks that it knows.".into(),
+            Self::UncertainMoment { certainty } => format!("The file is from a moment that is not exact. {}", certainty.explanation()),
             Self::FileWithoutAcls => "The file has no ACLs. New znodes get the ACL of their parent, which may protect them less.".into(),
             Self::AclsNotCompared => "The ACLs of existing znodes were not compared, because there are too many. They stay as they are.".into(),
             Self::ConsoleAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
@@ -216,6 +231,10 @@ fn no_undo(change: &IrreversibleChange) -> String {
             "`{}` is too large for the request that would write it back.",
             path.text()
         ),
+        IrreversibleChange::AboveHardQuota { path } => format!(
+            "`{}` uses more than its hard quota allows, so ZooKeeper may refuse to write it all back.",
+            path.text()
+        ),
         IrreversibleChange::PermissionMissing { path, permission } => format!(
             "The undo needs {} permission for `{}`, which the console would not have.",
             permission_name(*permission),
@@ -326,6 +345,28 @@ fn contains_recipes(named: &[RecipeDirectory], more: u32, change: SubtreeChange)
         SubtreeChange::SetAcl => "Clients fail unless the new ACL gives them access.",
     };
     format!("The subtree contains {directories}. {risk}")
+}
+
+fn moves_recipes(named: &[RecipeDirectory], more: u32, is_in_use: bool) -> String {
+    let directories = list(named.iter().map(RecipeDirectory::phrase), more);
+    let clients = match is_in_use {
+        true => "Clients are using a lock or queue right now.",
+        false => "Clients may be using a lock or queue.",
+    };
+    format!(
+        "{clients} The move includes {directories}. Stop them first: they keep using the old path, so a lock can get two holders, and an item can be processed twice."
+    )
+}
+
+fn above_hard_quota(path: &FactPath, unit: QuotaUnit, limit: u64, needed: u64) -> String {
+    let limit = match unit {
+        QuotaUnit::Znodes => counted(limit, "znode"),
+        QuotaUnit::Bytes => counted(limit, "byte"),
+    };
+    format!(
+        "The job may stop halfway. The hard quota for `{}` allows {limit}, and this needs {needed}.",
+        path.text()
+    )
 }
 
 fn ephemerals(count: u32, owners: &[EphemeralOwner], more_owners: u32) -> String {

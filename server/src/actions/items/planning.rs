@@ -22,7 +22,7 @@ use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::commit_marker::parent_effect;
-use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, common_ancestor, to_u32};
+use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, Region, common_ancestor, to_u32};
 use crate::actions::planner::resolve_due;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
@@ -202,7 +202,14 @@ impl ActionContext {
             permissions,
             paths: draft.affected_paths,
         };
-        BulkJob::new(plan, JobWork::Items(items), vec![need], draft.requirements)
+        let regions = vec![Region::written(self.name(), &plan.scope)];
+        BulkJob::new(
+            plan,
+            JobWork::Items(items),
+            vec![need],
+            draft.requirements,
+            regions,
+        )
     }
 
     fn plan_item(

@@ -8,7 +8,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
 
-use super::{BulkJob, to_u32};
+use super::{BulkJob, shows_excluded, to_u32};
 use crate::access::Visibility;
 use crate::actions::state::{Report, State};
 
@@ -33,6 +33,7 @@ struct Results {
 struct Tally {
     shows_all_paths: bool,
     items: u32,
+    excluded: u32,
     /// How many results were examined.
     examined: usize,
     done: u32,
@@ -100,6 +101,7 @@ impl JobResults {
             failed: tally.failed,
             unknown: tally.unknown,
             left: tally.items.saturating_sub(processed),
+            excluded: tally.excluded,
             began,
             ended,
             results: results.select(selection, visibility),
@@ -180,11 +182,14 @@ impl Tally {
     fn new(job: &BulkJob, visibility: &Visibility) -> Self {
         let mut paths = job.needs.iter().flat_map(|need| &need.paths);
         let items = job.item_paths().filter(|path| visibility.can_see(path));
+        let excluded = job.plan.excluded.iter();
+        let excluded = excluded.filter(|znode| shows_excluded(znode, visibility));
 
         Self {
             shows_all_paths: visibility.is_unrestricted()
                 || paths.all(|path| visibility.can_see(path)),
             items: to_u32(items.count()),
+            excluded: to_u32(excluded.count()),
             ..Self::default()
         }
     }

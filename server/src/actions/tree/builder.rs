@@ -1,17 +1,22 @@
 //! Checks the znodes that an undo or an import creates in one cluster, and raises their counters.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use zooscope_cluster::zookeeper::Error;
-use zooscope_model::{NewChildren, Revision, check_reserved, new_children};
+use zooscope_model::{
+    NewChildren, Revision, check_change, check_reserved, enclosing_lock, new_children,
+};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
+use zooscope_protocol::action::{Protection, Warning};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::Acl;
 use super::change::{Change, ChangeKind, Data};
 use super::counters::{Counters, Shortfall};
 use super::preflight::{CREATE, DELETE, Preflight};
+use super::unused_import::without_imports;
 use crate::actions::acl::is_complete;
 
 /// The outer error ends the planning. The inner one leaves out a znode.
@@ -30,10 +35,14 @@ pub(super) struct TreeBuilder {
     pub(super) directories: HashMap<ZnodePath, NewChildren>,
     /// The counter that each directory must reach.
     wanted_counters: HashMap<ZnodePath, u32>,
+    /// The top of all changes.
+    scope: ZnodePath,
+    /// Made when the first protected znode is met.
+    without_imports: OnceLock<Option<Revision>>,
 }
 
 impl TreeBuilder {
-    pub(super) fn new(preflight: Preflight, revision: Arc<Revision>) -> Self {
+    pub(super) fn new(preflight: Preflight, revision: Arc<Revision>, scope: &ZnodePath) -> Self {
         Self {
             preflight,
             revision,
@@ -42,11 +51,41 @@ impl TreeBuilder {
             new_children: HashMap::new(),
             directories: HashMap::new(),
             wanted_counters: HashMap::new(),
+            scope: scope.clone(),
+            without_imports: OnceLock::new(),
         }
     }
 
     pub(super) fn creates(&self, path: &ZnodePath) -> bool {
         self.created.contains_key(path)
+    }
+
+    /// Checks that the data or the ACL of a znode may be replaced, and returns the warnings.
+    pub(super) fn check_edit(&self, path: &ZnodePath) -> Result<Vec<Warning>, Refusal> {
+        let mut warnings = check_change(&self.revision, path)?;
+        warnings.retain(|warning| self.applies(warning, path));
+        Ok(warnings)
+    }
+
+    /// `false` for the protection of a system that only an unused import has brought about.
+    pub(super) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
+        let Warning::Protection {
+            protection: Protection::OtherSystem { .. },
+        } = warning
+        else {
+            return true;
+        };
+
+        let earlier = || without_imports(&self.revision, &self.scope);
+        let earlier = self.without_imports.get_or_init(earlier).as_ref();
+        earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
+    }
+
+    /// The lock that a new znode would join, so that it must be left out.
+    pub(super) fn joined_lock(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        let parent = path.parent()?;
+        self.directories.get(&parent)?.check(path.name()).err()?;
+        enclosing_lock(&self.revision, &parent)
     }
 
     /// The descendants of a missing znode that is left out are left out too.
@@ -86,12 +125,14 @@ impl TreeBuilder {
         acl: Acl,
     ) -> Checked<Change> {
         let parent = path.parent().unwrap_or_default();
-        let checked = self.check_parent(path, &parent).await?.and_then(|claim| {
-            let path = path.clone();
-            let acl = acl.clone();
-            let kind = ChangeKind::Create { data, acl, claim };
-            self.check_change(Change { path, kind })
-        });
+        let checked = match self.check_parent(path, &parent).await? {
+            Ok(claim) => {
+                let acl = acl.clone();
+                let kind = ChangeKind::Create { data, acl, claim };
+                self.check_write(Change::new(path.clone(), kind)).await?
+            }
+            Err(refusal) => Err(refusal),
+        };
 
         if checked.is_ok() {
             self.created.insert(path.clone(), acl);
@@ -100,6 +141,18 @@ impl TreeBuilder {
             self.leave_out(path);
         }
         Ok(checked)
+    }
+
+    /// Like [`Self::check_change`]. Also refuses an ACL with a scheme that the server does not know.
+    pub(super) async fn check_write(&mut self, change: Change) -> Checked<Change> {
+        if let ChangeKind::Create { acl, .. } | ChangeKind::SetAcl { acl, .. } = &change.kind
+            && let Some(scheme) = self.preflight.unknown_scheme(acl).await?
+        {
+            let (path, scheme) = ((&change.path).into(), Verbatim::new(scheme));
+            return Ok(Err(TreeRefusal::SchemeUnknown { path, scheme }.into()));
+        }
+
+        Ok(self.check_change(change))
     }
 
     /// Refuses a write with an incomplete ACL, or one that ZooKeeper would not accept because of its size.
@@ -112,7 +165,8 @@ impl TreeBuilder {
         {
             return Err(TreeRefusal::HashesMissing { path: path() }.into());
         }
-        if !change.fits(self.preflight.limit()) {
+        let limit = self.preflight.limit();
+        if change.transaction_bytes(limit) > limit.max_bytes {
             return Err(TreeRefusal::RequestTooLarge { path: path() }.into());
         }
 
@@ -147,7 +201,10 @@ impl TreeBuilder {
             if let Err(refusal) = Box::pin(self.check_existing(parent)).await? {
                 return Ok(Err(refusal));
             }
-            let directory = new_children(&self.revision, parent);
+            let mut directory = new_children(&self.revision, parent);
+            directory
+                .protection
+                .take_if(|warning| !self.applies(warning, parent));
             self.directories.insert(parent.clone(), directory);
         }
         if !self.preflight.directory(parent).await?.create {

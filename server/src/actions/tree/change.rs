@@ -6,11 +6,12 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use zooscope_cluster::zookeeper::RequestLimit;
 use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::{AclEntry, Permission, Stat, Step, ZnodePath};
+use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};
 
 /// Measured with ZooKeeper 3.9.5: batches of 100 take twice as long for each znode. Larger ones gain little, and other clients
 /// wait for each batch.
-const MAX_BATCH_CHANGES: usize = 1_000;
+pub(super) const MAX_BATCH_CHANGES: usize = 1_000;
 /// Servers before 3.6 accept 512 KiB, including the commit marker. A larger znode gets a batch of its own.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 /// The longest name of a commit marker or of the child that raises a counter, with the ACL of the console's own znodes.
@@ -22,6 +23,17 @@ pub(in crate::actions) type Acl = Arc<[AclEntry]>;
 pub(super) struct Change {
     pub(super) path: ZnodePath,
     pub(super) kind: ChangeKind,
+    /// Set if it writes a copy. The change is skipped if the source has changed.
+    pub(super) source: Option<Box<Source>>,
+}
+
+/// The znode from which a change has its data or its ACL, as it was when the change was planned.
+#[derive(Debug, Clone)]
+pub(super) struct Source {
+    pub(super) path: ZnodePath,
+    pub(super) stat: Stat,
+    /// Whether its ACL is copied.
+    pub(super) with_acl: bool,
 }
 
 /// `expected` is the stat of the znode when the change was planned. The change is skipped if the znode has changed since.
@@ -57,16 +69,18 @@ pub(super) enum ChangeKind {
 pub(super) enum Data {
     /// `None` is null.
     Known(Option<Arc<[u8]>>),
-    /// The mirror has only the start of it, or may be out of date. It is read from the source's cluster right before it is written.
-    InSource(Box<(ZnodePath, Stat)>),
+    /// The length of data of which the mirror has only the start. It is read from the source right before it is written.
+    Long(usize),
 }
 
-/// The copy of a moved znode, in the target's cluster.
+/// The copy of a moved znode. For the undo of a move, it is the original.
 #[derive(Debug, Clone)]
 pub(super) struct MovedTo {
     pub(super) path: ZnodePath,
-    /// `None` if the job writes it.
-    pub(super) existing: Option<Stat>,
+    /// Otherwise it only has to exist.
+    pub(super) must_be_equal: bool,
+    /// For an item of a queue, the znode with which a consumer would claim the deleted znode. It must not exist.
+    pub(super) claim: Option<ZnodePath>,
 }
 
 /// The input of a transaction that its plan does not contain.
@@ -91,14 +105,35 @@ pub(in crate::actions) enum Saving {
     ChangedAndCreated,
 }
 
+impl Source {
+    pub(super) fn is_unchanged(&self, now: &Stat) -> bool {
+        (now.czxid, now.version) == (self.stat.czxid, self.stat.version)
+            && (!self.with_acl || now.aversion == self.stat.aversion)
+    }
+
+    /// The reason to skip a change whose source no longer exists.
+    pub(super) fn deleted(&self) -> Refusal {
+        let path = (&self.path).into();
+        TreeRefusal::SourceDeleted { path }.into()
+    }
+}
+
 impl Change {
+    pub(super) fn new(path: ZnodePath, kind: ChangeKind) -> Self {
+        Self {
+            path,
+            kind,
+            source: None,
+        }
+    }
+
     pub(super) fn delete(path: ZnodePath, expected: Stat) -> Self {
         let kind = ChangeKind::Delete {
             expected,
             acl: None,
             copy: None,
         };
-        Self { path, kind }
+        Self::new(path, kind)
     }
 
     /// Whether the progress of a job counts it.
@@ -131,6 +166,32 @@ impl Change {
         }
     }
 
+    pub(super) fn moved_to(&self) -> Option<&MovedTo> {
+        match &self.kind {
+            ChangeKind::Delete { copy, .. } => copy.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// The znode that must not exist, because it would mean that a consumer has this item.
+    pub(super) fn claim(&self) -> Option<&ZnodePath> {
+        match &self.kind {
+            ChangeKind::Create { claim, .. } => claim.as_ref(),
+            _ => self.moved_to()?.claim.as_ref(),
+        }
+    }
+
+    /// Whether it writes the data of this znode.
+    pub(super) fn writes(&self, path: &ZnodePath) -> bool {
+        self.new_data().is_some() && self.path == *path
+    }
+
+    /// Whether it deletes the znode whose copy the previous change writes. Both belong to one transaction.
+    pub(super) fn is_tied_to(&self, previous: &Self) -> bool {
+        self.moved_to()
+            .is_some_and(|copy| previous.writes(&copy.path))
+    }
+
     /// The size of the data that the audit log saves for it.
     pub(super) fn saved_bytes(&self) -> usize {
         match &self.kind {
@@ -146,29 +207,29 @@ impl Change {
         let path = &self.path;
         let temporary = |path| 2 * limit.write_bytes(path, 0, &[]) + OWN_ZNODE_BYTES;
 
-        match &self.kind {
-            ChangeKind::Create { data, acl, claim } => {
-                limit.write_bytes(path, data.len(), acl) + claim.as_ref().map_or(0, temporary)
-            }
+        let own = match &self.kind {
+            ChangeKind::Create { data, acl, .. } => limit.write_bytes(path, data.len(), acl),
             ChangeKind::RaiseCounter { by } => temporary(path) * *by as usize,
             ChangeKind::SetData { data, .. } => limit.write_bytes(path, data.len(), &[]),
             ChangeKind::SetAcl { acl, .. } => limit.write_bytes(path, 0, acl),
             ChangeKind::Delete { .. } => limit.write_bytes(path, 0, &[]),
-        }
+        };
+        let check = self
+            .moved_to()
+            .map(|copy| limit.write_bytes(&copy.path, 0, &[]));
+
+        own + check.unwrap_or(0) + self.claim().map_or(0, temporary)
     }
 
-    /// Whether ZooKeeper accepts a transaction with this change and a commit marker.
-    pub(super) fn fits(&self, limit: RequestLimit) -> bool {
+    /// The size of a transaction with only this change and a commit marker.
+    pub(super) fn transaction_bytes(&self, limit: RequestLimit) -> usize {
         let marker = limit.write_bytes(&ZnodePath::root(), OWN_ZNODE_BYTES + 16, &[]);
-        self.request_bytes(limit) + marker <= limit.max_bytes
+        self.request_bytes(limit) + marker
     }
 
     /// The changes that raise the counter of a directory. Each fits into a batch.
     pub(super) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
-        let raise = |by| Self {
-            path: path.clone(),
-            kind: ChangeKind::RaiseCounter { by },
-        };
+        let raise = |by| Self::new(path.clone(), ChangeKind::RaiseCounter { by });
 
         let per_batch = (MAX_BATCH_BYTES / raise(1).request_bytes(limit)).max(1);
         let starts = (0..by).step_by(per_batch);
@@ -194,11 +255,12 @@ impl Change {
                 hash.update([1]);
                 hash_part(hash, data);
             }
-            Some(Data::InSource(source)) => {
-                hash.update([2]);
-                hash.update(source.1.mzxid.0.to_be_bytes());
-            }
-            None => {}
+            Some(Data::Long(_)) | None => {}
+        }
+
+        if let Some(source) = &self.source {
+            hash.update(source.stat.czxid.0.to_be_bytes());
+            hash.update(source.stat.version.to_be_bytes());
         }
 
         match &self.kind {
@@ -215,26 +277,36 @@ impl Data {
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Known(data) => data.as_ref().map_or(0, |data| data.len()),
-            Self::InSource(source) => data_length(&source.1),
+            Self::Long(length) => *length,
         }
     }
 }
 
-/// How many of the next changes form one batch: at least one, unless there are none.
-pub(super) fn batch_len(changes: &[Change], limit: RequestLimit) -> usize {
-    let Some(first) = changes.first() else {
-        return 0;
-    };
-
+/// How many of the next changes form one batch: at least one, unless there are none. Tied changes can exceed `max_changes` by one.
+pub(super) fn batch_len<'a>(
+    changes: impl Iterator<Item = &'a Change>,
+    limit: RequestLimit,
+    max_changes: usize,
+) -> usize {
     // ZooKeeper has no transactions for ACLs.
     let sets_acl = |change: &Change| change.permission() == Permission::SetAcl;
-    let mut bytes = 0;
-    let fitting = changes.iter().take(MAX_BATCH_CHANGES).take_while(|change| {
-        bytes += change.request_bytes(limit).max(change.saved_bytes());
-        bytes <= MAX_BATCH_BYTES && sets_acl(change) == sets_acl(first)
-    });
 
-    fitting.count().max(1)
+    let mut count = 0;
+    let mut bytes = 0;
+    let mut previous = None;
+    for change in changes {
+        bytes += change.request_bytes(limit).max(change.saved_bytes());
+        if let Some(previous) = previous.replace(change) {
+            let has_room = count < max_changes && bytes <= MAX_BATCH_BYTES;
+            let fits = has_room && sets_acl(change) == sets_acl(previous);
+            if !fits && !change.is_tied_to(previous) {
+                break;
+            }
+        }
+        count += 1;
+    }
+
+    count
 }
 
 pub(super) fn batches(
@@ -242,7 +314,7 @@ pub(super) fn batches(
     limit: RequestLimit,
 ) -> impl Iterator<Item = &[Change]> {
     std::iter::from_fn(move || {
-        let batch = changes.split_off(..batch_len(changes, limit))?;
+        let batch = changes.split_off(..batch_len(changes.iter(), limit, MAX_BATCH_CHANGES))?;
         (!batch.is_empty()).then_some(batch)
     })
 }
@@ -266,10 +338,11 @@ impl Steps {
         let size = data.as_ref().map_or(0, |data| data.len() as u32);
         let sha256 = || hex::encode(Sha256::digest(data.as_deref().unwrap_or_default()));
 
+        let claim = change.claim().cloned();
+        self.steps.extend(claim.map(|path| Step::TryLock { path }));
+
         let step = match &change.kind {
-            ChangeKind::Create { acl, claim, .. } => {
-                self.steps
-                    .extend(claim.clone().map(|path| Step::TryLock { path }));
+            ChangeKind::Create { acl, .. } => {
                 self.payloads.new_acls.insert(path.clone(), acl.clone());
 
                 let sha256 = sha256();

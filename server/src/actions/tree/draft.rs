@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest as _, Sha256};
 use zooscope_cluster::zookeeper::RequestLimit;
-use zooscope_model::ClusterState;
+use zooscope_model::{ClusterState, size_warning};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::action::{
     Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Transaction, Warning,
@@ -14,20 +14,18 @@ use zooscope_protocol::fact::{Fact as _, Statement, Verbatim};
 use zooscope_protocol::{Action, Permission, Plan, Refusal, ZnodePath};
 
 use super::Saving;
-use super::change::{Change, ChangeKind, Data, Steps, batches, hash_part};
+use super::change::{Change, Data, Steps, batches, hash_part};
 use super::counters::Counters;
 use crate::access::Need;
 use crate::actions::ActionContext;
 use crate::actions::commit_marker::parent_effect;
-use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, to_u32};
+use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, Region, to_u32};
 
 /// The changes of a job, in the order of their execution.
 #[derive(Debug, Default)]
 pub(in crate::actions) struct TreeJob {
     pub(super) parts: Vec<Part>,
     pub(super) saving: Saving,
-    /// The cluster from which long data is read.
-    pub(super) source_cluster: Option<String>,
 }
 
 /// Changes in one cluster. No batch spans two parts.
@@ -39,6 +37,10 @@ pub(super) struct Part {
     pub(super) scope: ZnodePath,
     pub(super) limit: RequestLimit,
     pub(super) changes: Vec<Change>,
+    /// The cluster that has the sources of its writes, and the copies of the znodes that it moves.
+    pub(super) other_cluster: Option<String>,
+    /// Whether it deletes the znodes that the previous part has copied. A job does not stop before it.
+    pub(super) completes_move: bool,
 }
 
 /// A job before its permissions are checked.
@@ -49,7 +51,10 @@ pub(super) struct TreeDraft {
     pub(super) job: TreeJob,
     /// In addition to the permissions for the changes.
     pub(super) needs: Vec<Need>,
-    pub(super) refused: Vec<ExcludedZnode>,
+    pub(super) regions: Vec<Region>,
+    pub(super) excluded: Vec<ExcludedZnode>,
+    /// For each znode that is left out because it would be in a lock, that lock. The result is complete without them.
+    pub(super) lock_members: Vec<(ZnodePath, Refusal)>,
     pub(super) warnings: Vec<Warning>,
     pub(super) effects: Vec<Effect>,
 }
@@ -65,11 +70,13 @@ impl TreeJob {
         items.map(|change| &change.path)
     }
 
-    /// Its memory, in changes without data. A kibibyte of data counts as one more.
+    /// Its memory, in changes without data. A kibibyte of data and paths counts as one more.
     pub(in crate::actions) fn size(&self) -> usize {
-        let size = |change: &Change| match change.new_data() {
-            Some(data @ Data::Known(_)) => 1 + data.len() / 1024,
-            _ => 1,
+        let size = |change: &Change| {
+            let data = change
+                .new_data()
+                .filter(|data| matches!(data, Data::Known(_)));
+            1 + (change.path.as_str().len() + data.map_or(0, Data::len)) / 1024
         };
         self.changes().map(size).sum()
     }
@@ -106,17 +113,24 @@ impl TreeJob {
             let mut last_parent = None;
 
             for change in &part.changes {
-                let permission = match is_undo {
+                let needed = |permission| match is_undo {
                     true => Permission::Restore,
-                    false => change.permission(),
+                    false => permission,
                 };
+
+                // The transaction checks the copy, even if the job does not write it.
+                if let Some(copy) = change.moved_to().filter(|_| part.is_within_cluster()) {
+                    let paths = paths.entry((&part.cluster, needed(Permission::Create)));
+                    paths
+                        .or_default()
+                        .extend(copy.path.parent().into_iter().chain([copy.path.clone()]));
+                }
+
+                let permission = needed(change.permission());
                 let paths = paths.entry((&part.cluster, permission)).or_default();
                 paths.push(change.path.clone());
 
-                if let ChangeKind::Create {
-                    claim: Some(claim), ..
-                } = &change.kind
-                {
+                if let Some(claim) = change.claim() {
                     paths.push(claim.clone());
                     paths.extend(claim.parent());
                 }
@@ -140,6 +154,37 @@ impl TreeJob {
 }
 
 impl Part {
+    /// Without changes.
+    pub(super) fn new(
+        cluster: &str,
+        action: Action,
+        scope: &ZnodePath,
+        limit: RequestLimit,
+    ) -> Self {
+        Self {
+            cluster: cluster.to_owned(),
+            action,
+            scope: scope.clone(),
+            limit,
+            changes: Vec::new(),
+            other_cluster: None,
+            completes_move: false,
+        }
+    }
+
+    /// Another part of the same kind.
+    pub(super) fn with_changes(&self, changes: Vec<Change>) -> Self {
+        Self {
+            changes,
+            other_cluster: self.other_cluster.clone(),
+            ..Self::new(&self.cluster, self.action.clone(), &self.scope, self.limit)
+        }
+    }
+
+    pub(super) fn is_within_cluster(&self) -> bool {
+        self.other_cluster.as_ref() == Some(&self.cluster)
+    }
+
     /// The plan of one batch. Only the audit log gets it, so it has no sentences.
     pub(super) fn plan(&self, digest: String, steps: &mut Steps) -> Plan {
         let work = Transaction::new(
@@ -158,7 +203,9 @@ impl TreeDraft {
             scope,
             job: TreeJob::default(),
             needs: Vec::new(),
-            refused: Vec::new(),
+            regions: Vec::new(),
+            excluded: Vec::new(),
+            lock_members: Vec::new(),
             warnings: Vec::new(),
             effects: Vec::new(),
         }
@@ -166,7 +213,31 @@ impl TreeDraft {
 
     pub(super) fn refuse(&mut self, path: &ZnodePath, refusal: Refusal) {
         let path = path.clone();
-        self.refused.push(ExcludedZnode { path, refusal });
+        self.excluded.push(ExcludedZnode { path, refusal });
+    }
+
+    /// The reason for the first znode that is left out.
+    pub(super) fn into_first_refusal(self) -> Option<Refusal> {
+        let excluded = self.excluded.into_iter().map(|znode| znode.refusal);
+        let members = self.lock_members.into_iter().map(|(_, refusal)| refusal);
+        excluded.chain(members).next()
+    }
+
+    /// Adds the statements about znodes that are left out, and about large ones. Call it after all parts are planned.
+    pub(super) fn describe_exceptions(&mut self) {
+        let count = to_u32(self.excluded.len());
+        self.warn((count > 0).then_some(Warning::LeftOut { count }));
+
+        if let Some((lock, _)) = self.lock_members.first() {
+            self.effects.push(Effect::LockMembersStay {
+                count: to_u32(self.lock_members.len()),
+                lock: lock.into(),
+            });
+        }
+
+        let too_large = |change: &Change| size_warning(&change.path, change.new_data()?.len());
+        let warning = self.job.changes().find_map(too_large);
+        self.warn(warning);
     }
 
     /// Adds the warnings whose code is new.
@@ -264,18 +335,14 @@ impl ActionContext {
                 count: to_u32(count),
                 batches: transactions,
                 selected: selected.cloned().collect(),
-                excluded_count: to_u32(draft.refused.len()),
+                excluded_count: to_u32(draft.excluded.len()),
                 transfer: None,
             },
-            excluded: draft.refused,
+            excluded: draft.excluded,
         };
 
-        Ok(BulkJob::new(
-            plan,
-            JobWork::Tree(draft.job),
-            needs,
-            requirements,
-        ))
+        let work = JobWork::Tree(draft.job);
+        Ok(BulkJob::new(plan, work, needs, requirements, draft.regions))
     }
 
     /// Refuses to change protected znodes in this cluster, unless a rule allows it by name.
@@ -295,7 +362,7 @@ impl ActionContext {
     }
 
     /// The same caller in another cluster.
-    pub(super) fn in_cluster(&self, cluster: &str) -> Result<Self, Refusal> {
+    pub(in crate::actions) fn in_cluster(&self, cluster: &str) -> Result<Self, Refusal> {
         let context = self.actions.context(cluster, self.principal.clone());
         context.ok_or_else(|| {
             let cluster = Verbatim::new(cluster);

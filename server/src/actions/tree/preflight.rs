@@ -43,6 +43,8 @@ pub(super) struct Preflight {
     distinct_acls: HashSet<Acl>,
     /// By the entries that have the permission.
     trials: HashMap<Vec<AclEntry>, Option<bool>>,
+    /// Whether the server accepts ACLs with a scheme.
+    schemes: HashMap<String, bool>,
     directories: HashMap<ZnodePath, DirectoryRights>,
     /// A directory in which the console may create the znodes of a trial.
     trial_parent: Option<ZnodePath>,
@@ -73,6 +75,7 @@ impl Preflight {
             acls: HashMap::new(),
             distinct_acls: HashSet::new(),
             trials: HashMap::new(),
+            schemes: HashMap::new(),
             directories: HashMap::new(),
             trial_parent: None,
         })
@@ -188,6 +191,52 @@ impl Preflight {
         Ok(is_granted)
     }
 
+    /// The first scheme of an ACL that the server refuses. It knows others than its built-in ones only if they are configured.
+    pub(super) async fn unknown_scheme(
+        &mut self,
+        acl: &[AclEntry],
+    ) -> Result<Option<String>, Refusal> {
+        let is_builtin = |scheme: &str| matches!(scheme, "world" | "digest" | "ip");
+
+        for entry in acl.iter().filter(|entry| !is_builtin(&entry.scheme)) {
+            if !self.schemes.contains_key(&entry.scheme) && self.schemes.len() < MAX_TRIALS {
+                let is_accepted = Box::pin(self.try_scheme(entry)).await?;
+                self.schemes.insert(entry.scheme.clone(), is_accepted);
+            }
+
+            if self.schemes.get(&entry.scheme) == Some(&false) {
+                return Ok(Some(entry.scheme.clone()));
+            }
+        }
+
+        Ok(None)
+    }
+
+    /// If it cannot be tried, the execution shows it.
+    async fn try_scheme(&mut self, entry: &AclEntry) -> Result<bool, Refusal> {
+        let Some(path) = self.trial_path().await? else {
+            return Ok(true);
+        };
+
+        let writes = [
+            create(&path, Some(vec![entry.clone()])),
+            create(&path, None),
+        ];
+        Ok(self.first_refusal(&writes).await? != (0, Error::InvalidAcl))
+    }
+
+    /// A znode that the console may create.
+    async fn trial_path(&mut self) -> Result<Option<ZnodePath>, Refusal> {
+        for fallback in [commit_marker::parent(), ZnodePath::root()] {
+            if self.trial_parent.is_none() {
+                self.directory(&fallback).await?;
+            }
+        }
+
+        let parent = self.trial_parent.as_ref();
+        Ok(parent.and_then(|parent| parent.child(TRIAL_NAME).ok()))
+    }
+
     fn names_console(&self, acl: &[AclEntry], permission: u32) -> bool {
         acl.iter().any(|entry| {
             let is_console = match entry.scheme.as_str() {
@@ -220,14 +269,7 @@ impl Preflight {
     }
 
     async fn try_acl(&mut self, mut acl: Vec<AclEntry>) -> Result<Option<bool>, Refusal> {
-        for fallback in [commit_marker::parent(), ZnodePath::root()] {
-            if self.trial_parent.is_none() {
-                self.directory(&fallback).await?;
-            }
-        }
-
-        let parent = self.trial_parent.as_ref();
-        let outer = parent.and_then(|parent| parent.child(TRIAL_NAME).ok());
+        let outer = self.trial_path().await?;
         let inner = outer.as_ref().and_then(|outer| outer.child("child").ok());
         let (Some(outer), Some(inner)) = (outer, inner) else {
             return Ok(None);

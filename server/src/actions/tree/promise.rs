@@ -1,21 +1,25 @@
-//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, and in requests that ZooKeeper accepts.
+//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within quotas, and in requests that ZooKeeper accepts.
 //! No other code promises an undo.
 
 use std::collections::HashMap;
 
 use zooscope_cluster::zookeeper::Error;
+use zooscope_cluster::{HardQuota, hard_quotas};
 use zooscope_model::{ClusterState, Revision};
 use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::{FactPath, Statement};
+use zooscope_protocol::finding::QuotaUnit;
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
 use zooscope_system::secret::sha256_hex;
 
 use super::Acl;
-use super::change::{Change, ChangeKind, Data};
+use super::change::{Change, ChangeKind, Data, data_length};
 use super::counters::{Counters, Shortfall};
 use super::preflight::{ADMIN, CREATE, DELETE, DirectoryRights, Preflight, READ};
 use crate::actions::ActionContext;
 use crate::actions::acl::is_complete;
+use crate::actions::job::common_ancestor;
+use crate::actions::transaction::request_refusal;
 
 const MAX_SAVED_ZNODES: usize = 100_000;
 const MAX_SAVED_MIB: usize = 256;
@@ -123,7 +127,7 @@ fn change_of(revision: &Revision, step: &Step) -> Option<Change> {
     };
 
     let path = path.clone();
-    Some(Change { path, kind })
+    Some(Change::new(path, kind))
 }
 
 impl Promise {
@@ -213,10 +217,53 @@ pub(super) async fn check_undo(
     }
 
     if obstacle.is_none() {
+        let quotas = quota_changes(check.preflight, changes.iter()).await?;
+        let is_overfull =
+            |(quota, growth): &&(HardQuota, i64)| quota.used > quota.limit && *growth < 0;
+
+        obstacle = quotas.iter().find(is_overfull).map(|(quota, _)| {
+            let path = (&quota.path).into();
+            IrreversibleChange::AboveHardQuota { path }
+        });
+    }
+
+    if obstacle.is_none() {
         check.promise.counters = check.counters(changes).await?.warning(state);
     }
     check.promise.obstacle = obstacle;
     Ok(check.promise)
+}
+
+/// The hard quotas that count the changed znodes, and how much their usage grows.
+pub(super) async fn quota_changes<'a>(
+    preflight: &Preflight,
+    changes: impl Iterator<Item = &'a Change> + Clone,
+) -> Result<Vec<(HardQuota, i64)>, Refusal> {
+    let paths = changes.clone().map(|change| &change.path);
+    let Some(scope) = paths.fold(None, |scope, path| Some(common_ancestor(scope, path))) else {
+        return Ok(Vec::new());
+    };
+
+    let growth = |change: &Change, unit| {
+        let [new, old] = [change.new_data().map_or(0, Data::len), change.saved_bytes()];
+        match (unit, &change.kind) {
+            (QuotaUnit::Bytes, _) => new as i64 - old as i64,
+            (QuotaUnit::Znodes, ChangeKind::Create { .. }) => 1,
+            (QuotaUnit::Znodes, ChangeKind::Delete { .. }) => -1,
+            (QuotaUnit::Znodes, _) => 0,
+        }
+    };
+    let with_growth = |quota: HardQuota| {
+        let counted = changes
+            .clone()
+            .filter(|change| change.path.is_within(&quota.path));
+        let sum = counted.map(|change| growth(change, quota.unit)).sum();
+        (quota, sum)
+    };
+
+    let quotas = hard_quotas(&preflight.session, &scope).await;
+    let quotas = quotas.map_err(request_refusal)?;
+    Ok(quotas.into_iter().map(with_growth).collect())
 }
 
 impl UndoCheck<'_> {
@@ -305,16 +352,15 @@ impl UndoCheck<'_> {
     }
 
     fn size_obstacle(&self, path: &ZnodePath, stat: &Stat, acl: Acl) -> Option<IrreversibleChange> {
-        let undo = Change {
-            path: path.clone(),
-            kind: ChangeKind::Create {
-                data: Data::InSource(Box::new((path.clone(), *stat))),
-                acl,
-                claim: None,
-            },
+        let kind = ChangeKind::Create {
+            data: Data::Long(data_length(stat)),
+            acl,
+            claim: None,
         };
 
-        let fits = undo.fits(self.preflight.limit());
+        // Even a server with a raised limit may have had no room to spare.
+        let limit = self.preflight.limit();
+        let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
         (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })
     }
 

@@ -7,13 +7,13 @@ use zooscope_protocol::action::{Batch, Effect, SavedContent, Warning};
 use zooscope_protocol::bulk::BulkAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
-use super::change::{Change, ChangeKind, batch_len};
+use super::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
 use super::draft::{Part, TreeDraft};
 use super::preflight::Preflight;
 use super::promise::{Promise, check_undo, is_within_limit};
 use super::{Acl, Saving};
 use crate::actions::ActionContext;
-use crate::actions::job::{BulkJob, to_u32};
+use crate::actions::job::{BulkJob, Region, to_u32};
 use crate::actions::transaction::request_refusal;
 
 impl ActionContext {
@@ -31,7 +31,7 @@ impl ActionContext {
 
         let delete = |(path, znode): (ZnodePath, &Znode)| Change::delete(path, *znode.stat());
         let changes: Vec<_> = znodes.into_iter().map(delete).collect();
-        batch_len(&changes, session.limit()) < changes.len()
+        batch_len(changes.iter(), session.limit(), MAX_BATCH_CHANGES) < changes.len()
     }
 
     /// `action` is `delete` or `set_acl`.
@@ -63,7 +63,7 @@ impl ActionContext {
             let expected = *znode.stat();
             if let Some(acl) = new_acl.clone() {
                 let kind = ChangeKind::SetAcl { expected, acl };
-                changes.push(Change { path, kind });
+                changes.push(Change::new(path, kind));
                 continue;
             }
 
@@ -96,16 +96,16 @@ impl ActionContext {
             draft.add_promise(promise.statements(saved));
         }
 
-        draft.job.parts.push(Part {
-            cluster: self.name().to_owned(),
-            // The steps of each transaction name its znodes.
-            action: Action::Batch(Batch {
-                actions: Vec::new(),
-            }),
-            scope: target.path.clone(),
-            limit: preflight.limit(),
-            changes,
+        // The steps of each transaction name its znodes.
+        let action = Action::Batch(Batch {
+            actions: Vec::new(),
         });
+        let part = Part::new(self.name(), action, &target.path, preflight.limit());
+        draft.job.parts.push(part.with_changes(changes));
+        draft
+            .regions
+            .push(Region::written(self.name(), &target.path));
+
         self.finish_tree_job(draft)
     }
 }

@@ -1,11 +1,12 @@
 //! Plans an import, a copy or a move from the comparison of its source and its target.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
+use zooscope_cluster::HardQuota;
 use zooscope_model::{
-    Revision, Tree, TreeLimit, Znode, check_change, check_reserved, deletable_tree,
-    recipe_directory, system_warning, target,
+    CheckedTree, ClusterState, Revision, Tree, TreeLimit, Znode, check_reserved, deletable_tree,
+    item_claim, movable_tree, recipe_directory, system_warning, target,
 };
 use zooscope_protocol::action::refusal::{AccessRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -14,21 +15,24 @@ use zooscope_protocol::action::{
 use zooscope_protocol::bulk::{BulkAction, TransferPlan};
 use zooscope_protocol::compare::{DifferenceKind, TreeSource, ZnodeDifference};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{Action, ClusterInfo, Permission, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::files::Certainty;
+use zooscope_protocol::{Action, ClusterInfo, Permission, Refusal, Target, Timestamp, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder, parent_acl_unknown};
-use super::change::{Change, ChangeKind, Data, MovedTo, data_length};
+use super::change::{Change, ChangeKind, Data, MovedTo, Source, data_length};
 use super::draft::{Part, TreeDraft};
+use super::moves::interleave;
 use super::preflight::{DELETE, Preflight};
-use super::promise::{Promise, check_undo, is_within_limit};
+use super::promise::{Promise, check_undo, is_within_limit, quota_changes};
 use super::{Acl, Saving};
 use crate::access::Need;
 use crate::access::policy::Exposure;
 use crate::actions::acl::is_complete;
-use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, to_u32};
+use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, Region, to_u32};
 use crate::actions::{ActionContext, check_live};
 use crate::app::ClusterContext;
-use crate::compare::{Compared, compare};
+use crate::compare::{Compared, Kept, compare};
+use crate::tree_file::LockMembers;
 
 /// The cluster that a copy or a move reads from.
 struct SourceCluster {
@@ -54,8 +58,8 @@ struct TransferPlanner<'a> {
     deletions: Vec<Change>,
     /// The new znodes whose ACL differs from that of their parent.
     own_acls: BTreeSet<ZnodePath>,
-    /// For each difference, whether the target will equal the source there.
-    resolved: HashMap<&'a ZnodePath, bool>,
+    /// The paths at which the target will not equal the source.
+    unequal: HashSet<&'a ZnodePath>,
 }
 
 impl ActionContext {
@@ -66,6 +70,12 @@ impl ActionContext {
         request: &Transfer,
     ) -> Result<BulkJob, Refusal> {
         let job_action = self.check_request(action, request)?;
+        let regions = self.regions(&job_action, request);
+        if let [target, source] = &regions[..]
+            && self.overlap(target, source).await?
+        {
+            return Err(TreeRefusal::SourceOverlapsTarget.into());
+        }
 
         let target = ClusterContext {
             app: self.app.clone(),
@@ -73,12 +83,13 @@ impl ActionContext {
             principal: self.principal.clone(),
         };
         let with_acls = (request.acls == AclSource::Inherit).then_some(false);
-        let compared = compare(&target, &request.from, &request.to, with_acls).await?;
+        let compared = compare(&target, &request.from, &request.to, with_acls, Kept::All).await?;
 
         let revision = self.mirror.outwait_lapse().await;
         check_live(&revision)?;
 
-        let draft = TreeDraft::new(job_action, request.to.clone());
+        let mut draft = TreeDraft::new(job_action, request.to.clone());
+        draft.regions = regions;
         let mut planner = TransferPlanner::new(self, request, &compared, revision, draft).await?;
         planner.plan_writes().await?;
         planner.plan_surplus()?;
@@ -87,8 +98,9 @@ impl ActionContext {
         let mut job = self.finish_tree_job(draft)?;
         job.plan.work.transfer = Some(Box::new(TransferPlan {
             request: request.clone(),
-            comparison: compared.page(0, MAX_SELECTED_LISTED),
+            comparison: Some(compared.page(0, MAX_SELECTED_LISTED)),
         }));
+        job.planned_with = job.visibility(&self.app, &self.principal);
         Ok(job)
     }
 
@@ -102,23 +114,30 @@ impl ActionContext {
             check_reserved(&request.to)?;
         }
 
-        let TreeSource::Subtree { cluster, path } = &request.from else {
-            return match action {
-                Action::Import(_) => Ok(BulkAction::Import {}),
-                _ => Err(TreeRefusal::SourceIsUpload.into()),
-            };
+        let is_upload = matches!(request.from, TreeSource::Upload { .. });
+        let refusal = match action {
+            Action::Import(_) if is_upload => return Ok(BulkAction::Import {}),
+            _ if is_upload => TreeRefusal::SourceIsUpload,
+            Action::Copy(_) => return Ok(BulkAction::Copy {}),
+            Action::Move(_) if request.surplus == SurplusZnodes::Keep => {
+                return Ok(BulkAction::Move {});
+            }
+            Action::Move(_) => TreeRefusal::MoveDeletesSurplus,
+            _ => TreeRefusal::SourceIsSubtree,
         };
+        Err(refusal.into())
+    }
 
-        let is_same_cluster = cluster.as_deref().is_none_or(|name| name == self.name());
-        if is_same_cluster && (path.is_within(&request.to) || request.to.is_within(path)) {
-            return Err(TreeRefusal::SourceOverlapsTarget.into());
+    /// The target, and the source unless it is a file.
+    fn regions(&self, action: &BulkAction, request: &Transfer) -> Vec<Region> {
+        let mut regions = vec![Region::written(self.name(), &request.to)];
+        if let TreeSource::Subtree { cluster, path } = &request.from {
+            regions.push(Region {
+                is_written: *action == BulkAction::Move {},
+                ..Region::written(cluster.as_deref().unwrap_or(self.name()), path)
+            });
         }
-
-        match action {
-            Action::Copy(_) => Ok(BulkAction::Copy {}),
-            Action::Move(_) => Ok(BulkAction::Move {}),
-            _ => Err(TreeRefusal::SourceIsSubtree.into()),
-        }
+        regions
     }
 }
 
@@ -142,8 +161,6 @@ impl<'a> TransferPlanner<'a> {
                 _ => Err(refusal),
             })?;
 
-            draft.job.source_cluster = Some(cluster.clone());
-
             let preflight = Preflight::open(&context).await?;
             source = Some(SourceCluster {
                 context,
@@ -160,6 +177,15 @@ impl<'a> TransferPlanner<'a> {
         let lacks_comparison = wants_acls && has_acls && has_common && !compared.acls_compared;
         draft.warn(lacks_comparison.then_some(Warning::AclsNotCompared));
 
+        if let Some(file) = &side.file {
+            let certainty = file.certainty.filter(|moment| *moment != Certainty::Exact);
+            draft.warn(certainty.map(|certainty| Warning::UncertainMoment { certainty }));
+            draft.warn(
+                file.may_have_ephemerals
+                    .then_some(Warning::EphemeralsUnknown),
+            );
+        }
+
         let policy = context.app.authorizer.policy();
         let audit_masks = &context.app.config.audit.masks;
         // A file can name any cluster.
@@ -174,13 +200,13 @@ impl<'a> TransferPlanner<'a> {
             source,
             keeps_acls: wants_acls && has_acls,
             exposure,
-            builder: TreeBuilder::new(Preflight::open(context).await?, revision),
+            builder: TreeBuilder::new(Preflight::open(context).await?, revision, &request.to),
             draft,
             writes: Vec::new(),
             acl_changes: Vec::new(),
             deletions: Vec::new(),
             own_acls: BTreeSet::new(),
-            resolved: HashMap::new(),
+            unequal: HashSet::new(),
         })
     }
 
@@ -193,7 +219,9 @@ impl<'a> TransferPlanner<'a> {
         let is_written = |difference: &&ZnodeDifference| match difference.kind {
             DifferenceKind::OnlyInSource => true,
             DifferenceKind::Data | DifferenceKind::Acl | DifferenceKind::DataAndAcl => replaces,
-            DifferenceKind::OnlyInTarget | DifferenceKind::Unknown => false,
+            DifferenceKind::OnlyInTarget | DifferenceKind::Counter | DifferenceKind::Unknown => {
+                false
+            }
         };
 
         let differences = &self.compared.differences;
@@ -211,19 +239,22 @@ impl<'a> TransferPlanner<'a> {
         for difference in differences {
             let path = &difference.path;
             let checked = match difference.kind {
-                DifferenceKind::OnlyInSource => Some(self.plan_new(path).await?),
-                DifferenceKind::Unknown if replaces => {
-                    Some(Err(TreeRefusal::NotCompared { path: path.into() }.into()))
+                DifferenceKind::OnlyInTarget | DifferenceKind::Counter => continue,
+                DifferenceKind::OnlyInSource => self.plan_new(path).await?,
+                DifferenceKind::Unknown => {
+                    Err(TreeRefusal::NotCompared { path: path.into() }.into())
                 }
-                _ if is_written(&difference) => Some(self.plan_different(difference).await?),
-                _ => None,
+                _ if replaces => self.plan_different(difference).await?,
+                _ => Err(TreeRefusal::TargetDiffers { path: path.into() }.into()),
             };
 
-            if self.draft.action == (BulkAction::Move {}) {
-                self.resolved.insert(path, checked == Some(Ok(())));
-            }
-            if let Some(Err(refusal)) = checked {
-                self.draft.refuse(path, refusal);
+            let Err(refusal) = checked else { continue };
+            self.unequal.insert(path);
+            match self.builder.joined_lock(path) {
+                Some(lock) if difference.kind == DifferenceKind::OnlyInSource => {
+                    self.draft.lock_members.push((lock, refusal));
+                }
+                _ => self.draft.refuse(path, refusal),
             }
         }
 
@@ -258,10 +289,15 @@ impl<'a> TransferPlanner<'a> {
     }
 
     async fn plan_new(&mut self, path: &ZnodePath) -> Checked<()> {
-        // The comparison ignores ephemeral znodes.
-        if self.compared.target.tree.get(path).is_some() {
+        // The comparison ignores reserved and ephemeral znodes in the target.
+        let is_free =
+            check_reserved(path).and_then(|()| match self.compared.target.tree.get(path) {
+                Some(_) => Err(ZnodeRefusal::PathExists { path: path.into() }.into()),
+                None => Ok(()),
+            });
+        if is_free.is_err() {
             self.builder.leave_out(path);
-            return Ok(Err(ZnodeRefusal::PathExists { path: path.into() }.into()));
+            return Ok(is_free);
         }
 
         let parent = path.parent().unwrap_or_default();
@@ -287,9 +323,10 @@ impl<'a> TransferPlanner<'a> {
         };
 
         let has_own_acl = inherited.as_ref() != Some(&acl);
+        let source = self.source_of(path, self.keeps_acls).await?;
         Ok(self.builder.create(path, data, acl).await?.map(|change| {
             self.own_acls.extend(has_own_acl.then(|| path.clone()));
-            self.writes.push(change);
+            self.writes.push(Change { source, ..change });
         }))
     }
 
@@ -301,13 +338,9 @@ impl<'a> TransferPlanner<'a> {
         };
 
         let replace = || -> Result<_, Refusal> {
-            let warnings = check_change(&self.builder.revision, path)?;
+            let warnings = self.builder.check_edit(path)?;
             let znode = self.compared.target.tree.get(path);
             let expected = *znode.ok_or_else(|| unreadable(path))?.stat();
-            let checked = |kind| {
-                let path = path.clone();
-                self.builder.check_change(Change { path, kind })
-            };
 
             let data = (difference.kind != DifferenceKind::Acl).then(|| self.source_data(path));
             let data = data
@@ -316,18 +349,59 @@ impl<'a> TransferPlanner<'a> {
             let acl = acl
                 .transpose()?
                 .map(|acl| ChangeKind::SetAcl { expected, acl });
-            Ok((
-                warnings,
-                data.map(checked).transpose()?,
-                acl.map(checked).transpose()?,
-            ))
+            Ok((warnings, [data, acl]))
+        };
+        let (warnings, kinds) = match replace() {
+            Ok(planned) => planned,
+            Err(refusal) => return Ok(Err(refusal)),
         };
 
-        Ok(replace().map(|(warnings, data, acl)| {
-            self.draft.warn(warnings);
-            self.writes.extend(data);
-            self.acl_changes.extend(acl);
-        }))
+        let mut changes = Vec::new();
+        for kind in kinds.into_iter().flatten() {
+            let sets_acl = matches!(kind, ChangeKind::SetAcl { .. });
+            let source = self.source_of(path, sets_acl).await?;
+
+            match self
+                .builder
+                .check_write(Change::new(path.clone(), kind))
+                .await?
+            {
+                Ok(change) => changes.push(Change { source, ..change }),
+                Err(refusal) => return Ok(Err(refusal)),
+            }
+        }
+
+        self.draft.warn(warnings);
+        for change in changes {
+            match change.kind {
+                ChangeKind::SetAcl { .. } => self.acl_changes.push(change),
+                _ => self.writes.push(change),
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// The znode that must be unchanged when `path` is written. `None` for an import.
+    async fn source_of(
+        &mut self,
+        path: &ZnodePath,
+        with_acl: bool,
+    ) -> Result<Option<Box<Source>>, Refusal> {
+        let Some(((path, znode), cluster)) = self.source_znode(path).ok().zip(self.source.as_mut())
+        else {
+            return Ok(None);
+        };
+
+        // No watch tells the mirror about a new ACL.
+        let mut stat = *znode.stat();
+        if with_acl && let Ok((_, read)) = cluster.preflight.acl(&path).await? {
+            stat.aversion = read.aversion;
+        }
+        Ok(Some(Box::new(Source {
+            path,
+            stat,
+            with_acl,
+        })))
     }
 
     /// Whether a file only implies the znode, as the parent of others.
@@ -361,11 +435,10 @@ impl<'a> TransferPlanner<'a> {
             return Err(TreeRefusal::TargetTooDeep { path: path.into() }.into());
         }
 
-        let is_partial = record.data.len() < data_length(&record.stat);
-
+        let length = data_length(&record.stat);
         Ok(match &self.compared.source.file {
             Some(file) => Data::Known(file.data(znode)),
-            None if is_partial => Data::InSource(Box::new((source_path, record.stat))),
+            None if record.data.len() < length => Data::Long(length),
             None => Data::Known((!record.is_null).then(|| record.data.clone())),
         })
     }
@@ -407,7 +480,13 @@ impl<'a> TransferPlanner<'a> {
                     .then(|| Change::delete(path.clone(), *znode.stat()))
             };
 
-            match deletions(self.context, &self.builder.revision, top, delete) {
+            match deletions(
+                self.context,
+                &self.builder.revision,
+                top,
+                deletable_tree,
+                delete,
+            ) {
                 Ok(subtree) => {
                     self.deletions.extend(subtree.changes);
                     self.draft.warn(subtree.warnings);
@@ -436,40 +515,26 @@ impl<'a> TransferPlanner<'a> {
         };
 
         let top = &self.compared.source.top;
-        let is_other_cluster = source.context.name() != self.context.name();
         let delete = |path: &ZnodePath, _: &Znode| {
             // The stat of the data that is copied, which may be older than the revision.
             let copied = self.compared.source.tree.get(path)?;
             let copy = path.rebased(top, &self.request.to)?;
-
-            let existing = match self.resolved.get(&copy) {
-                Some(true) => None,
-                Some(false) => return None,
-                None => Some(*self.compared.target.tree.get(&copy)?.stat()),
-            };
-
-            // Two clusters of the console can be the same ZooKeeper. Then the copy may be the znode itself.
-            let stat = copied.stat();
-            if is_other_cluster
-                && let Some(other) = self.compared.target.tree.get(&copy)
-                && (other.stat().czxid, other.stat().ctime) == (stat.czxid, stat.ctime)
-            {
+            if self.unequal.contains(&copy) {
                 return None;
             }
 
             let kind = ChangeKind::Delete {
-                expected: *stat,
+                expected: *copied.stat(),
                 acl: None,
                 copy: Some(Box::new(MovedTo {
                     path: copy,
-                    existing,
+                    must_be_equal: true,
+                    claim: item_claim(&source.revision, path),
                 })),
             };
-
-            let path = path.clone();
-            Some(Change { path, kind })
+            Some(Change::new(path.clone(), kind))
         };
-        let subtree = deletions(&source.context, &source.revision, top, delete)?;
+        let subtree = deletions(&source.context, &source.revision, top, movable_tree, delete)?;
 
         let is_merged = |change: &&Change| {
             let digits = change
@@ -478,8 +543,8 @@ impl<'a> TransferPlanner<'a> {
                 .bytes()
                 .rev()
                 .take_while(u8::is_ascii_digit);
-            let has_copy = matches!(&change.kind, ChangeKind::Delete { copy: Some(copy), .. } if copy.existing.is_some());
-            has_copy && digits.count() >= 10
+            let copy = change.moved_to();
+            copy.is_some_and(|copy| !self.builder.creates(&copy.path)) && digits.count() >= 10
         };
         let count = to_u32(subtree.changes.iter().filter(is_merged).count());
         self.draft
@@ -492,6 +557,10 @@ impl<'a> TransferPlanner<'a> {
             kept: to_u32(subtree.kept),
         });
         self.draft.warn(subtree.warnings);
+
+        let is_between_clusters = source.context.name() != self.context.name();
+        self.draft
+            .warn(is_between_clusters.then_some(Warning::MoveBetweenClusters));
         Ok(subtree.changes)
     }
 
@@ -525,6 +594,23 @@ impl<'a> TransferPlanner<'a> {
         self.draft
             .effects
             .extend((count > 0).then_some(Effect::CountersRaised { count }));
+
+        let members = side
+            .file
+            .as_ref()
+            .and_then(|file| file.lock_members.as_ref());
+        if let Some(LockMembers { count, first_lock }) = members {
+            ephemerals -= count;
+            let lock = first_lock.rebased(&side.top, &self.request.to);
+            let lock = lock.unwrap_or_else(|| self.request.to.clone());
+            let refusal = TreeRefusal::WouldJoinLock {
+                lock: (&lock).into(),
+            };
+            let member = (lock, Refusal::from(refusal));
+            self.draft
+                .lock_members
+                .extend(std::iter::repeat_n(member, *count as usize));
+        }
         self.draft
             .effects
             .extend((ephemerals > 0).then_some(Effect::EphemeralsStay { count: ephemerals }));
@@ -566,9 +652,14 @@ impl<'a> TransferPlanner<'a> {
             self.draft
                 .add_promise(promise.statements(SavedContent::Changes));
         }
-        let count = to_u32(self.draft.refused.len());
-        self.draft
-            .warn((count > 0).then_some(Warning::LeftOut { count }));
+        let deleted = if self.is_within_cluster() {
+            &moved[..]
+        } else {
+            &[]
+        };
+        let all = changes.iter().chain(deleted);
+        let quotas = quota_changes(&self.builder.preflight, all).await?;
+        self.draft.warn(quotas.iter().filter_map(quota_warning));
 
         self.add_named_sources();
 
@@ -584,32 +675,42 @@ impl<'a> TransferPlanner<'a> {
             paths: self.own_acls,
         });
 
-        let mut target = Part {
-            cluster: cluster.to_owned(),
-            action: action.clone(),
-            scope: self.request.to.clone(),
-            limit: self.builder.preflight.limit(),
-            changes,
+        let mut target = Part::new(
+            cluster,
+            action.clone(),
+            &self.request.to,
+            self.builder.preflight.limit(),
+        );
+        target.other_cluster = self
+            .source
+            .as_ref()
+            .map(|source| source.context.name().to_owned());
+        target.changes = changes;
+
+        self.draft.job.parts = match &self.source {
+            Some(source) if !moved.is_empty() => {
+                let top = &self.compared.source.top;
+                let mut part = Part::new(
+                    source.context.name(),
+                    action.clone(),
+                    top,
+                    source.preflight.limit(),
+                );
+                part.other_cluster = Some(cluster.to_owned());
+                part.changes = moved;
+                interleave(target, part)
+            }
+            _ => vec![target],
         };
-        let mut parts = Vec::new();
+        self.draft.job.parts.retain(|part| !part.changes.is_empty());
 
-        match self.source {
-            // A small move is one transaction.
-            Some(source) if source.context.name() == cluster => target.changes.append(&mut moved),
-            Some(source) => parts.push(Part {
-                cluster: source.context.name().to_owned(),
-                action: action.clone(),
-                scope: self.compared.source.top.clone(),
-                limit: source.preflight.limit(),
-                changes: moved,
-            }),
-            None => {}
-        }
-
-        parts.insert(0, target);
-        parts.retain(|part| !part.changes.is_empty());
-        self.draft.job.parts = parts;
+        self.draft.describe_exceptions();
         Ok(self.draft)
+    }
+
+    fn is_within_cluster(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_some_and(|source| source.context.name() == self.context.name())
     }
 
     /// The plan shows names that come from the source, so only approvers who see them there may read it.
@@ -617,7 +718,7 @@ impl<'a> TransferPlanner<'a> {
         let Some(source) = &self.source else { return };
 
         let listed = self.compared.differences.iter().take(MAX_SELECTED_LISTED);
-        let refused = self.draft.refused.iter().map(|znode| &znode.path);
+        let refused = self.draft.excluded.iter().map(|znode| &znode.path);
         let named = listed.map(|difference| &difference.path).chain(refused);
 
         let side = &self.compared.source;
@@ -669,7 +770,7 @@ impl<'a> TransferPlanner<'a> {
                 ChangeKind::RaiseCounter { .. } => path.clone(),
                 ChangeKind::Delete { .. } => continue,
                 ChangeKind::SetData { .. } | ChangeKind::SetAcl { .. } => {
-                    let warnings = check_change(&self.builder.revision, path)?;
+                    let warnings = self.builder.check_edit(path)?;
                     let paths = [path].into_iter();
                     self.context
                         .check_protected(change.permission(), paths, &warnings)?;
@@ -680,7 +781,10 @@ impl<'a> TransferPlanner<'a> {
             let existing = self.builder.directories.get(&directory);
             let warning = existing.and_then(|directory| {
                 // A system that shares its root owns some names in it, but not the directory.
-                let by_name = || system_warning(&self.builder.revision, path);
+                let by_name = || {
+                    let warning = system_warning(&self.builder.revision, path);
+                    warning.filter(|warning| self.builder.applies(warning, path))
+                };
                 directory.protection.clone().or_else(by_name)
             });
             if let Some(warning) = warning {
@@ -715,17 +819,37 @@ impl<'a> TransferPlanner<'a> {
         })
     }
 
-    fn nothing_to_do(self) -> Refusal {
+    fn nothing_to_do(mut self) -> Refusal {
         let counts = self.compared.counts;
-        match self.draft.refused.into_iter().next() {
-            Some(excluded) => excluded.refusal,
-            None => TreeRefusal::NothingToWrite {
-                different: counts.different + counts.unknown,
-                surplus: counts.only_in_target,
-            }
-            .into(),
+        let nothing = TreeRefusal::NothingToWrite {
+            different: counts.different + counts.unknown,
+            surplus: counts.only_in_target,
+        };
+
+        // The user has chosen to keep these.
+        if self.request.different == DifferentZnodes::Keep {
+            let target = &self.compared.target.tree;
+            let is_kept = |path: &ZnodePath| {
+                let is_persistent = target
+                    .get(path)
+                    .is_some_and(|znode| znode.stat().owner().is_none());
+                is_persistent && self.unequal.contains(path) && check_reserved(path).is_ok()
+            };
+            self.draft.excluded.retain(|znode| !is_kept(&znode.path));
         }
+        self.draft.into_first_refusal().unwrap_or(nothing.into())
     }
+}
+
+fn quota_warning((quota, growth): &(HardQuota, i64)) -> Option<Warning> {
+    let needed = quota.used.saturating_add_signed(*growth);
+
+    (*growth > 0 && needed > quota.limit).then(|| Warning::AboveHardQuota {
+        path: (&quota.path).into(),
+        unit: quota.unit,
+        limit: quota.limit,
+        needed,
+    })
 }
 
 /// Refuses a move that would end as a copy.
@@ -764,6 +888,7 @@ fn deletions(
     context: &ActionContext,
     revision: &Revision,
     top: &ZnodePath,
+    check: for<'a> fn(&'a ClusterState, &Target, TreeLimit) -> Result<CheckedTree<'a>, Refusal>,
     delete: impl Fn(&ZnodePath, &Znode) -> Option<Change>,
 ) -> Result<Deletions, Refusal> {
     let visibility = context.visibility();
@@ -777,7 +902,7 @@ fn deletions(
     }
 
     let znode = revision.tree.get(top).ok_or_else(|| unreadable(top))?;
-    let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
+    let tree = check(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
     let paths = tree.znodes.iter().map(|(path, _)| path);
     context.check_protected(Permission::Delete, paths, &tree.warnings)?;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use zooscope_cluster::Reread;
 use zooscope_cluster::zookeeper::Error;
-use zooscope_model::{Revision, TreeLimit, check_change, deletable_tree, enclosing_lock, target};
+use zooscope_model::{Revision, TreeLimit, deletable_tree, enclosing_lock, target};
 use zooscope_protocol::action::refusal::{
     OperationRefusal, RestoreRefusal, TreeRefusal, ZnodeRefusal,
 };
@@ -28,7 +28,7 @@ use super::preflight::Preflight;
 use super::{Payloads, acl_hash, data_hash};
 use crate::access::Need;
 use crate::actions::ActionContext;
-use crate::actions::job::{BulkJob, common_ancestor, to_u32};
+use crate::actions::job::{BulkJob, Region, common_ancestor, to_u32};
 use crate::actions::transaction::{read_in_chunks, request_refusal};
 use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};
 
@@ -48,6 +48,10 @@ struct SavedTransaction {
     /// For the znodes without a `change`.
     replaced_acls: bool,
     undone: HashSet<ZnodePath>,
+    /// Whether the cluster is known to be the ensemble on which the transaction ran, with the same chroot.
+    ran_here: bool,
+    /// The ephemeral znodes that it deleted.
+    ephemerals: u32,
 }
 
 /// Plans the undo in one cluster.
@@ -98,8 +102,23 @@ impl ActionContext {
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
 
         let entries = self.app.audit.job_transactions(job).await?;
+
+        let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
         if !entries.iter().any(|entry| entry.cluster == self.name()) {
-            return Err(OperationRefusal::JobNotLogged.into());
+            // A move is listed in the cluster of its target, even if it has only deleted its source.
+            let source = self
+                .recorded_move(&first.audit_id)
+                .await?
+                .map(|moved| moved.from);
+            if !matches!(
+                source,
+                Some(TreeSource::Subtree {
+                    cluster: Some(_),
+                    ..
+                })
+            ) {
+                return Err(OperationRefusal::JobNotLogged.into());
+            }
         }
 
         let transactions = entries
@@ -125,21 +144,30 @@ impl ActionContext {
             None => None,
         };
 
+        let names: BTreeSet<&String> = transactions.iter().map(|(_, cluster)| cluster).collect();
+        for name in names {
+            self.in_cluster(name)?.catch_up(Reread::Nothing).await?;
+        }
+
         let mut saved = Vec::new();
         for (audit_id, cluster) in transactions {
             saved.push(self.saved_transaction(audit_id, cluster).await?);
         }
 
+        let mut scopes = scopes(&saved);
         let mut clusters = BTreeMap::new();
-        for transaction in &saved {
-            let name = &transaction.cluster;
-            if !clusters.contains_key(name) {
-                let undo = ClusterUndo::new(&self.in_cluster(name)?, &saved).await?;
-                clusters.insert(name.clone(), undo);
-            }
+        for (name, scope) in &scopes {
+            let undo = ClusterUndo::new(&self.in_cluster(name)?, &saved, scope).await?;
+            clusters.insert(name.clone(), undo);
         }
 
-        let scopes = scopes(&saved);
+        let regions = self.undo_regions(&scopes, moved.as_ref());
+        if let Some(moved) = moved.as_ref().filter(|_| !scopes.is_empty()) {
+            scopes
+                .entry(self.name().to_owned())
+                .or_insert_with(|| moved.to.clone());
+        }
+
         let mut in_use = Vec::new();
         for (cluster, undo) in &clusters {
             in_use.extend(check_created_trees(
@@ -155,7 +183,13 @@ impl ActionContext {
         let was_undone = saved.iter().any(|saved| !saved.undone.is_empty());
         let mut draft = TreeDraft::new(BulkAction::Restore {}, scope.clone());
 
+        draft.regions = regions;
         draft.warn(in_use);
+
+        let count = saved.iter().map(|saved| saved.ephemerals).sum();
+        draft
+            .effects
+            .extend((count > 0).then_some(Effect::EphemeralsStay { count }));
         draft
             .needs
             .extend(scopes.iter().map(|(cluster, scope)| Need {
@@ -182,8 +216,8 @@ impl ActionContext {
 
         draft.job.parts.retain(|part| !part.changes.is_empty());
         if draft.job.parts.is_empty() {
-            return Err(match draft.refused.into_iter().next() {
-                Some(excluded) => excluded.refusal,
+            return Err(match draft.into_first_refusal() {
+                Some(refusal) => refusal,
                 None if was_undone => RestoreRefusal::RestoredAlready.into(),
                 None => RestoreRefusal::NothingToUndo.into(),
             });
@@ -191,6 +225,29 @@ impl ActionContext {
 
         self.describe_undo(&mut draft);
         Ok(draft)
+    }
+
+    /// The common ancestor of both sides of a move may be the root, which would keep all other jobs from running.
+    fn undo_regions(
+        &self,
+        scopes: &BTreeMap<String, ZnodePath>,
+        moved: Option<&Transfer>,
+    ) -> Vec<Region> {
+        if let Some(Transfer {
+            from: TreeSource::Subtree { cluster, path },
+            to,
+            ..
+        }) = moved
+            && cluster
+                .as_ref()
+                .is_none_or(|cluster| cluster == self.name())
+            && scopes.len() == 1
+        {
+            return Vec::from([path, to].map(|top| Region::written(self.name(), top)));
+        }
+
+        let region = |(cluster, scope): (&String, _)| Region::written(cluster, scope);
+        scopes.iter().map(region).collect()
     }
 
     /// `None` unless the transaction belongs to a move.
@@ -220,7 +277,7 @@ impl ActionContext {
             .filter(|change| matches!(change.kind, ChangeKind::Create { .. }))
             .map(|change| change.path.clone())
             .collect();
-        let refused = draft.refused.iter();
+        let refused = draft.excluded.iter();
         let refused: HashSet<ZnodePath> = refused.map(|znode| znode.path.clone()).collect();
         let is_lost = |source: &ZnodePath| {
             !restored.contains(source)
@@ -230,6 +287,7 @@ impl ActionContext {
         let mut kept: Vec<(ZnodePath, Refusal)> = Vec::new();
         let mut not_empty: HashSet<ZnodePath> = HashSet::new();
         for part in &mut draft.job.parts {
+            part.other_cluster = Some(cluster.to_owned());
             part.changes.retain_mut(|change| {
                 let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
                 if !is_deletion && !matches!(change.kind, ChangeKind::SetData { .. }) {
@@ -245,8 +303,13 @@ impl ActionContext {
                 } else {
                     // The execution may fail to restore the source, too.
                     if let ChangeKind::Delete { copy, .. } = &mut change.kind {
-                        let existing = None;
-                        *copy = source.map(|path| Box::new(MovedTo { path, existing }));
+                        *copy = source.map(|path| {
+                            Box::new(MovedTo {
+                                path,
+                                must_be_equal: false,
+                                claim: None,
+                            })
+                        });
                     }
                     return true;
                 };
@@ -271,6 +334,14 @@ impl ActionContext {
         let audit = &self.app.audit;
         let mut znodes = audit.snapshots(&audit_id).await?;
         znodes.reverse();
+
+        let context = self.in_cluster(&cluster)?;
+        let ran_here = context.has_landmarks(&znodes);
+        znodes.retain(|znode| !matches!(znode.change, Some(SavedChange::Landmark { .. })));
+
+        let is_ephemeral =
+            |znode: &mut ZnodeSnapshot| znode.change == Some(SavedChange::DeletedEphemeral);
+        let ephemerals = to_u32(znodes.extract_if(.., is_ephemeral).count());
 
         let mut replaced_acls = false;
         if znodes.iter().any(|znode| znode.change.is_none()) {
@@ -305,6 +376,8 @@ impl ActionContext {
             znodes,
             replaced_acls,
             undone,
+            ran_here,
+            ephemerals,
         })
     }
 
@@ -330,10 +403,12 @@ impl ActionContext {
 
         let visibility = self.visibility();
         draft
-            .refused
+            .excluded
             .retain(|znode| visibility.can_see(&znode.path));
-        let count = to_u32(draft.refused.len());
-        draft.warn((count > 0).then_some(Warning::LeftOut { count }));
+        draft
+            .lock_members
+            .retain(|(lock, _)| visibility.can_see(lock));
+        draft.describe_exceptions();
     }
 
     /// The plan of a draft that has one batch.
@@ -362,7 +437,7 @@ impl ActionContext {
             .recipes
             .declarations()
             .notes(draft.job.item_paths());
-        plan.excluded = draft.refused;
+        plan.excluded = draft.excluded;
 
         let mut effects = draft.effects;
         let is_alone = part.changes.iter().filter(|item| item.is_item()).count() == 1;
@@ -416,8 +491,11 @@ impl ActionContext {
 }
 
 impl ClusterUndo {
-    async fn new(context: &ActionContext, saved: &[SavedTransaction]) -> Result<Self, Refusal> {
-        context.catch_up(Reread::Nothing).await?;
+    async fn new(
+        context: &ActionContext,
+        saved: &[SavedTransaction],
+        scope: &ZnodePath,
+    ) -> Result<Self, Refusal> {
         let revision = context.mirror.current();
         let mut preflight = Preflight::open(context).await?;
 
@@ -453,7 +531,7 @@ impl ClusterUndo {
         read.map_err(request_refusal)?;
 
         Ok(Self {
-            builder: TreeBuilder::new(preflight, revision),
+            builder: TreeBuilder::new(preflight, revision, scope),
             current,
             deleted,
             removed_children: HashMap::new(),
@@ -487,7 +565,7 @@ impl ClusterUndo {
 
             let checked = if is_parent {
                 let is_missing = restores_children && !self.will_exist(&path);
-                if !is_missing {
+                if !is_missing || self.left_lock(&znode).is_some() {
                     continue;
                 }
                 self.recreate(znode).await?
@@ -495,6 +573,13 @@ impl ClusterUndo {
                 continue;
             } else if transaction.replaces_acl(&znode) {
                 self.restore_acl(znode).await?
+            } else if let Some(lock) = self.left_lock(&znode) {
+                self.builder.leave_out(&path);
+                let refusal = ZnodeRefusal::WasInsideLock {
+                    lock: (&lock).into(),
+                };
+                draft.lock_members.push((lock, refusal.into()));
+                continue;
             } else if is_deletion(&znode) {
                 self.recreate(znode).await?
             } else {
@@ -502,24 +587,48 @@ impl ClusterUndo {
             };
 
             match checked {
-                Ok(change) => changes.extend(change),
+                Ok(None) => {}
+                Ok(Some(change)) if transaction.ran_here => changes.push(change),
+                // A new znode loses nothing, and restores a deletion on an ensemble that was set up again.
+                Ok(Some(change)) if change.expected().is_none() => {
+                    draft.warn([Warning::EnsembleUnconfirmed]);
+                    changes.push(change);
+                }
+                Ok(Some(_)) => draft.refuse(
+                    &path,
+                    TreeRefusal::OtherEnsemble {
+                        path: (&path).into(),
+                    }
+                    .into(),
+                ),
                 Err(refusal) => draft.refuse(&path, refusal),
             }
         }
 
         let audit_id = transaction.audit_id;
-        Ok(Part {
-            cluster: transaction.cluster,
-            action: Action::Restore(Restore { audit_id }),
-            scope: scope.clone(),
-            limit: self.builder.preflight.limit(),
-            changes,
-        })
+        let action = Action::Restore(Restore { audit_id });
+        let part = Part::new(
+            &transaction.cluster,
+            action,
+            scope,
+            self.builder.preflight.limit(),
+        );
+        Ok(part.with_changes(changes))
     }
 
     fn will_exist(&self, path: &ZnodePath) -> bool {
         let current = self.current.get(path);
         self.builder.creates(path) || current.is_some_and(|read| read != &Err(Error::NoNode))
+    }
+
+    /// The lock whose clients have gone on without this deleted znode. `None` if the lock was deleted as a whole.
+    fn left_lock(&self, znode: &ZnodeSnapshot) -> Option<ZnodePath> {
+        let parent = znode.path.parent()?;
+        if !is_deletion(znode) || self.will_exist(&znode.path) || self.builder.creates(&parent) {
+            return None;
+        }
+
+        enclosing_lock(&self.builder.revision, &parent).filter(|lock| !self.deleted.contains(lock))
     }
 
     async fn recreate(&mut self, znode: ZnodeSnapshot) -> Checked<Option<Change>> {
@@ -529,16 +638,6 @@ impl ClusterUndo {
         }
         if self.will_exist(path) {
             return Ok(Err(ZnodeRefusal::NameReused { path: path.into() }.into()));
-        }
-
-        // Unless the lock was deleted as a whole, its clients have gone on without this znode.
-        let parent = path.parent().unwrap_or_default();
-        if !self.builder.creates(&parent)
-            && let Some(lock) = enclosing_lock(&self.builder.revision, &parent)
-            && !self.deleted.contains(&lock)
-        {
-            self.builder.leave_out(path);
-            return Ok(Err(ZnodeRefusal::WasInsideLock { lock: lock.into() }.into()));
         }
 
         let data = Data::Known(znode.data.map(Arc::from));
@@ -600,10 +699,10 @@ impl ClusterUndo {
             return Err(changed_again());
         }
 
-        draft.warn(check_change(&self.builder.revision, &path)?);
+        draft.warn(self.builder.check_edit(&path)?);
         let data = Data::Known(data.map(Arc::from));
         let kind = ChangeKind::SetData { expected, data };
-        self.builder.check_change(Change { path, kind }).map(Some)
+        self.builder.check_change(Change::new(path, kind)).map(Some)
     }
 
     /// Deletes a created znode. Its children must have been passed before.
@@ -648,7 +747,7 @@ impl ClusterUndo {
         }
 
         let kind = ChangeKind::SetAcl { expected, acl };
-        Ok(self.builder.check_change(Change { path, kind }).map(Some))
+        Ok(self.builder.check_change(Change::new(path, kind)).map(Some))
     }
 
     /// Adds the counters, and the warnings about the directories that get children.

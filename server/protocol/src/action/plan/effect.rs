@@ -151,6 +151,11 @@ fact!(
         EphemeralsStay {
             count: u32,
         },
+        /// `count` members of locks are not written. `lock` is that of the first.
+        LockMembersStay {
+            count: u32,
+            lock: FactPath,
+        },
         AclsInherited,
         AclsRestored {
             count: u32,

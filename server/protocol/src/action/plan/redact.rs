@@ -81,7 +81,8 @@ impl Redact for TransferPlan {
             comparison,
         } = self;
 
-        comparison.items.retain(|item| reader.can_see(&item.path));
+        // Its counts would show which hidden znodes exist, and whether masked data is equal.
+        comparison.take_if(|_| !reader.is_unrestricted());
     }
 }
 

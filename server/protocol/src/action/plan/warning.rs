@@ -2,6 +2,8 @@
 
 use crate::action::ReturnPosition;
 use crate::fact::{Excerpt, FactPath, Verbatim, fact};
+use crate::files::Certainty;
+use crate::finding::QuotaUnit;
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(
@@ -138,6 +140,35 @@ fact!(
         EqualItemsMerge {
             count: u32,
         },
+        /// A move takes locks or queues away from their clients: those in `named`, and `more`. `is_in_use` is set if a client holds or
+        /// waits for one of the locks, or has claimed an item.
+        MovesRecipes {
+            named: Vec<RecipeDirectory>,
+            more: u32,
+            is_in_use: bool,
+        },
+        /// ZooKeeper has no transaction that spans two sessions.
+        MoveBetweenClusters,
+        /// An undo creates znodes although nothing shows that the action ran on this ensemble, with this chroot.
+        EnsembleUnconfirmed,
+        /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is that of its data, in bytes.
+        AboveDefaultSize {
+            path: FactPath,
+            size: u32,
+        },
+        /// The znodes that a quota counts would reach `needed`.
+        AboveHardQuota {
+            path: FactPath,
+            unit: QuotaUnit,
+            limit: u64,
+            needed: u64,
+        },
+        /// The format of a file shows ephemeral znodes as persistent.
+        EphemeralsUnknown,
+        /// A file was exported from a data directory, at a moment that is not exact.
+        UncertainMoment {
+            certainty: Certainty,
+        },
         FileWithoutAcls,
         AclsNotCompared,
         ConsoleAccess,
@@ -165,6 +196,10 @@ fact!(
         },
         /// The request that writes it back would be too large.
         ZnodeTooLarge {
+            path: FactPath,
+        },
+        /// The subtree uses more than its hard quota allows, so not all of it could be written back.
+        AboveHardQuota {
             path: FactPath,
         },
         /// `permission` is ZooKeeper's bit: 1 read, 4 create, 8 delete or 16 admin.

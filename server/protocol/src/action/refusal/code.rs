@@ -95,6 +95,8 @@ pub enum RefusalCode {
     TooMany,
     /// The action is still running. Repeat the request with the same key for the outcome.
     Running,
+    /// A running job changes the same znodes.
+    Overlaps,
     /// ZooKeeper cannot be reached.
     Unreachable,
     /// The audit log cannot be written, so nothing is executed.

@@ -28,6 +28,8 @@ reasons!(
         /// `error` is ZooKeeper's, or that of its client.
         RequestFailed { code: RefusalCode, error: Verbatim } => *code,
         NotCommitted => Unreachable,
+        /// The server closed the connection after a request above its default limit.
+        LikelyTooLarge => DataTooLarge,
         LikelyNotCommitted { path: FactPath } => Unreachable,
         AclNotReplaced => Unreachable,
         AclOutcomeUnknown => Changed,

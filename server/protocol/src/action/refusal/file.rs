@@ -56,5 +56,9 @@ fact!(
         AmbiguousData,
         InvalidAcl,
         InvalidCounter,
+        /// A line of zkui that is not `PARENT=NAME=VALUE`.
+        InvalidProperty,
+        /// A line of zkui that deletes a znode.
+        DeletesProperty,
     }
 );

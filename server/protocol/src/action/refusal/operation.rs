@@ -16,6 +16,7 @@ reasons!(
         WrongConfirmation { prompt: Prompt } => NotConfirmed,
         PlanMissing => UnknownPlan,
         OperationMissing => UnknownPlan,
+        NoSuchChange => NotFound,
         KeyOfOtherPlan => BadRequest,
         KeyInUse => Running,
         RequestMissing => NoApproval,
@@ -35,6 +36,8 @@ reasons!(
         AllItemsRefused { first: FactPath, refusal: Refusal } => refusal.code,
         JobNotLogged => NothingKept,
         TooManyJobs { max: u32 } => TooMany,
+        /// `path` belongs to the refused job.
+        JobsOverlap { path: FactPath } => Overlaps,
         JobAlreadyStarted => BadRequest,
         JobNotStarted => Changed,
         StopNeedsOperator => Forbidden,

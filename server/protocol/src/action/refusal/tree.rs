@@ -1,6 +1,7 @@
 //! Why an undo, an import, a copy or a move is not possible, or leaves out a znode.
 
-use crate::fact::FactPath;
+use crate::Refusal;
+use crate::fact::{FactPath, Verbatim};
 
 reasons!(
     #[code(TreeRefusalKind)]
@@ -9,12 +10,16 @@ reasons!(
         SourceIsUpload => BadRequest,
         SourceIsSubtree => BadRequest,
         SourceOverlapsTarget => NotAllowed,
+        MoveDeletesSurplus => BadRequest,
+        PathsTooLong => DataTooLarge,
         /// The target keeps `different` and `surplus` znodes.
         NothingToWrite { different: u64, surplus: u64 } => SameData,
         /// `path` is in the target, like the next ones.
         SourceUnreadable { path: FactPath } => NoAuth,
         SourceAclUnknown { path: FactPath } => NoAuth,
         NotCompared { path: FactPath } => NoAuth,
+        TargetDiffers { path: FactPath } => Exists,
+        SchemeUnknown { path: FactPath, scheme: Verbatim } => NotAllowed,
         LeavesItsMask { path: FactPath } => Forbidden,
         TargetTooDeep { path: FactPath } => NotAllowed,
         /// Below `path` are znodes that the mirror lacks.
@@ -28,8 +33,13 @@ reasons!(
         ParentLeftOut { parent: FactPath } => Changed,
         HasOtherChildren { path: FactPath } => NotEmpty,
         NotCopied { path: FactPath } => Changed,
-        /// The source of a new znode, or the copy of a moved one.
-        OtherSideChanged => Changed,
+        /// `path` is in the source, like the next ones.
+        SourceChanged { path: FactPath } => Changed,
+        SourceDeleted { path: FactPath } => NoNode,
+        CopyChanged { path: FactPath } => Changed,
+        /// A move could not delete a source after its copy was written.
+        AlreadyCopied { copy: FactPath, refusal: Refusal } => refusal.code,
+        OtherEnsemble { path: FactPath } => NotAllowed,
         DeletedByOthers { path: FactPath } => NoNode,
         ChangedSinceCreation { path: FactPath } => Changed,
         AclChangedAgain { path: FactPath } => Changed,

@@ -60,6 +60,9 @@ impl Wording for ExecutionRefusal {
             }
             Self::RequestFailed { error, .. } => &format!("{}; nothing was done", error.text()),
             Self::NotCommitted => "the connection was lost before anything was changed; plan again",
+            Self::LikelyTooLarge => {
+                "ZooKeeper closed the connection and changed nothing, probably because the data exceeds its `jute.maxbuffer`"
+            }
             Self::LikelyNotCommitted { path } => &format!(
                 "the connection was lost, and `{}` still exists, so most likely nothing was done",
                 path.text()

@@ -42,9 +42,7 @@ impl Wording for FileRefusal {
 impl Wording for FileDefect {
     fn sentence(&self) -> String {
         let sentence = match self {
-            Self::UnknownFormat => {
-                "this is neither an export in the format `zooscope.tree.1` nor one of ZooNavigator"
-            }
+            Self::UnknownFormat => "this is no export of Zooscope, ZooNavigator, zkui or zk-shell",
             Self::DamagedGzip => "the compressed data is damaged",
             Self::Truncated => "the file ends too early; export it again",
             Self::InvalidJson { column, error } => &format!("{} at column {column}", error.text()),
@@ -73,6 +71,10 @@ impl Wording for FileDefect {
             }
             Self::InvalidAcl => {
                 "the ACL is empty, or has an entry without a scheme or with unknown permissions"
+            }
+            Self::InvalidProperty => "a line of zkui must have the form `/PARENT=NAME=VALUE`",
+            Self::DeletesProperty => {
+                "the line deletes a znode, which an import does not do; remove the line"
             }
             Self::InvalidCounter => "`children_created` is higher than ZooKeeper can count",
         };

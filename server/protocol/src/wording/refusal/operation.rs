@@ -27,6 +27,9 @@ impl Wording for OperationRefusal {
             Self::OperationMissing => {
                 "this operation does not exist or has expired; for earlier ones, see the audit log"
             }
+            Self::NoSuchChange => {
+                "the plan has no such change; only jobs on trees list their changes"
+            }
             Self::KeyOfOtherPlan => {
                 "this `idempotency_key` was already used for another plan; choose a new one"
             }
@@ -75,6 +78,10 @@ impl Wording for OperationRefusal {
             Self::JobNotLogged => {
                 "the audit log has no bulk job with this digest in this cluster that can be restored"
             }
+            Self::JobsOverlap { path } => &format!(
+                "a running job also works on `{}`; wait until it has ended, and plan again",
+                path.text()
+            ),
             Self::TooManyJobs { max } => {
                 &format!("{max} bulk jobs are already running; wait for one of them, or stop one")
             }

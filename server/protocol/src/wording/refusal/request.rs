@@ -55,7 +55,9 @@ impl Wording for RequestRefusal {
                 "this recipe is in the configuration file; change it there, and restart the console"
             }
             Self::TooManySearches => "too many searches are running; try again in a moment",
-            Self::TooManyExports => "too many exports are running; try again when one has ended",
+            Self::TooManyExports => {
+                "too many exports are running, or you have started more than 120 in ten minutes; try again later"
+            }
             Self::InternalError => "internal error; see the server's log",
         };
         sentence.to_owned()

@@ -9,10 +9,18 @@ impl Wording for TreeRefusal {
             Self::SourceIsUpload => "the source of a copy or a move is a `path`; use the action `import` for an upload".into(),
             Self::SourceIsSubtree => "the source of an import is an `upload`; use the action `copy` for a path".into(),
             Self::SourceOverlapsTarget => "the source and the target overlap; choose a target outside the source and its ancestors".into(),
+            Self::MoveDeletesSurplus => "a move cannot delete surplus znodes, because a second run would delete those that the first has moved; copy with this option, and then move".into(),
+            Self::PathsTooLong => "the paths of these znodes are too long for one job; choose a smaller subtree or a shorter target".into(),
             Self::NothingToWrite { different, surplus } => nothing_to_write(*different, *surplus),
             Self::SourceUnreadable { path } => format!("the data for `{}` is masked or unreadable in the source", path.text()),
             Self::SourceAclUnknown { path } => format!("the ACL for `{}` is unknown in the source; let new znodes inherit the ACL of their parent instead", path.text()),
-            Self::NotCompared { path } => format!("`{}` is not replaced, because it is masked or unreadable on one side", path.text()),
+            Self::NotCompared { path } => format!("`{}` cannot be compared, because its data or its ACL is masked or unreadable on one side", path.text()),
+            Self::TargetDiffers { path } => format!("`{}` is different in the target, and is kept unless you choose to replace it", path.text()),
+            Self::SchemeUnknown { path, scheme } => format!(
+                "the ACL for `{}` has the scheme `{}`, which this ZooKeeper does not accept; let new znodes inherit the ACL of their parent instead",
+                path.text(),
+                scheme.text()
+            ),
             Self::LeavesItsMask { path } => format!(
                 "a rule or mask protects the source of `{}`, and none would protect the copy; add the same rule for the target first",
                 path.text()
@@ -34,7 +42,14 @@ impl Wording for TreeRefusal {
             Self::ParentLeftOut { parent } => format!("its parent `{}` is left out", parent.text()),
             Self::HasOtherChildren { path } => format!("`{}` stays, because it has children that are not deleted", path.text()),
             Self::NotCopied { path } => format!("`{}` stays, because its copy was not written", path.text()),
-            Self::OtherSideChanged => "its source or its copy has changed since the plan; plan again".into(),
+            Self::SourceChanged { path } => format!("its source `{}` has changed since the plan; plan again", path.text()),
+            Self::SourceDeleted { path } => format!("its source `{}` no longer exists", path.text()),
+            Self::CopyChanged { path } => format!("`{}` stays, because its copy was changed or deleted", path.text()),
+            Self::AlreadyCopied { copy, refusal } => format!("the target already has its copy `{}`, but {refusal}", copy.text()),
+            Self::OtherEnsemble { path } => format!(
+                "`{}` stays, because nothing shows that the action ran on this ZooKeeper; connect the cluster to its earlier address and chroot",
+                path.text()
+            ),
             Self::DeletedByOthers { path } => format!("`{}` no longer exists", path.text()),
             Self::ChangedSinceCreation { path } => format!("`{}` stays, because it was changed after its creation", path.text()),
             Self::AclChangedAgain { path } => format!(

@@ -197,6 +197,14 @@ fn job_effects() -> Vec<Effect> {
         },
         Effect::EphemeralsStay { count: 1 },
         Effect::EphemeralsStay { count: 4 },
+        Effect::LockMembersStay {
+            count: 1,
+            lock: path("lock"),
+        },
+        Effect::LockMembersStay {
+            count: 3,
+            lock: path("lock"),
+        },
         Effect::AclsInherited,
         batches(1, JobUnit::Items),
         batches(2, JobUnit::Znodes),

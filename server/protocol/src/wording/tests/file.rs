@@ -28,6 +28,8 @@ fn file_refusals() {
         AmbiguousData,
         InvalidAcl,
         InvalidCounter,
+        InvalidProperty,
+        DeletesProperty,
     ];
 
     let mut examples = Vec::from(defects.map(|defect| InvalidFile { line: 7, defect }));

@@ -30,6 +30,7 @@ fn operation_refusals() {
         },
         PlanMissing,
         OperationMissing,
+        NoSuchChange,
         KeyOfOtherPlan,
         KeyInUse,
         RequestMissing,
@@ -58,6 +59,9 @@ fn operation_refusals() {
         },
         JobNotLogged,
         TooManyJobs { max: 4 },
+        JobsOverlap {
+            path: path("config"),
+        },
         JobAlreadyStarted,
         JobNotStarted,
         StopNeedsOperator,

@@ -343,7 +343,21 @@ fn tree_refusals() {
             directory: config(),
         },
         LastCopy { path: config() },
-        OtherSideChanged,
+        MoveDeletesSurplus,
+        PathsTooLong,
+        TargetDiffers { path: config() },
+        SchemeUnknown {
+            path: config(),
+            scheme: Verbatim::new("x509"),
+        },
+        SourceChanged { path: config() },
+        SourceDeleted { path: config() },
+        CopyChanged { path: config() },
+        AlreadyCopied {
+            copy: path("copy"),
+            refusal: DeletedByOthers { path: config() }.into(),
+        },
+        OtherEnsemble { path: config() },
     ];
 
     assert_refusals("tree_refusals", examples);

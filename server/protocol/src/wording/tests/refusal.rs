@@ -350,6 +350,7 @@ fn execution_refusals() {
             error: Verbatim::new("ZooKeeper is overloaded"),
         },
         NotCommitted,
+        LikelyTooLarge,
         LikelyNotCommitted {
             path: path("config"),
         },

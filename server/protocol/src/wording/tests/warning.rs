@@ -4,6 +4,8 @@ use crate::action::{
     Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
 };
 use crate::fact::Verbatim;
+use crate::files::Certainty;
+use crate::finding::QuotaUnit;
 use crate::{LockKind, Timestamp};
 
 pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
@@ -196,6 +198,41 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::ItemsConsumed,
         Warning::CopiesGone { count: 2 },
         Warning::EqualItemsMerge { count: 2 },
+        Warning::MovesRecipes {
+            named: vec![RecipeDirectory {
+                kind: DirectoryKind::Queue,
+                path: path("mail"),
+            }],
+            more: 0,
+            is_in_use: false,
+        },
+        Warning::MovesRecipes {
+            named: vec![RecipeDirectory {
+                kind: DirectoryKind::Lock,
+                path: path("billing"),
+            }],
+            more: 2,
+            is_in_use: true,
+        },
+        Warning::MoveBetweenClusters,
+        Warning::EnsembleUnconfirmed,
+        Warning::AboveDefaultSize {
+            path: path("synonyms"),
+            size: 2_000_000,
+        },
+        Warning::AboveHardQuota {
+            path: path("mail"),
+            unit: QuotaUnit::Znodes,
+            limit: 100,
+            needed: 1_001,
+        },
+        Warning::NoUndo {
+            change: IrreversibleChange::AboveHardQuota { path: path("mail") },
+        },
+        Warning::EphemeralsUnknown,
+        Warning::UncertainMoment {
+            certainty: Certainty::Fuzzy,
+        },
         Warning::FileWithoutAcls,
         Warning::AclsNotCompared,
         Warning::ConsoleAccess,

@@ -1,0 +1,38 @@
+//! An import can make a subtree look like another system, such as Kafka. Its protection must not keep the import from being continued
+//! or undone, until a client has used the subtree.
+//!
+//! Each transaction of the console creates a commit marker, so a znode that it wrote has the czxid of a marker.
+
+use std::collections::HashSet;
+
+use zooscope_model::{Revision, Znode, check_reserved};
+use zooscope_protocol::{ZnodePath, Zxid};
+
+use crate::actions::commit_marker;
+
+/// The revision without the znodes at or below `top` that the console has created. `None` if a client has changed one of them, or
+/// their children.
+pub(super) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Revision> {
+    let markers = revision.tree.get(&commit_marker::parent())?.children();
+    let own: HashSet<Zxid> = markers.map(|(_, marker)| marker.stat().czxid).collect();
+
+    let is_created = |znode: &Znode| own.contains(&znode.stat().czxid);
+    let is_unused = |znode: &Znode| {
+        own.contains(&znode.stat().mzxid)
+            && own.contains(&znode.stat().pzxid)
+            && znode.children().all(|(_, child)| is_created(child))
+    };
+
+    let mut tree = revision.tree.clone();
+    for (path, znode) in revision.tree.subtree(top) {
+        if !is_created(znode) || check_reserved(&path).is_err() {
+            continue;
+        }
+        if !is_unused(znode) {
+            return None;
+        }
+        tree.remove(&path);
+    }
+
+    Some(revision.next(tree, revision.info.clone(), revision.at))
+}

@@ -1,0 +1,92 @@
+//! The last line and the exit code of a command that may leave znodes out. `copy … && delete …` must not lose them.
+
+use clap::Args;
+use zooscope_protocol::action::{Effect, OperationPlan};
+
+use super::Failure;
+
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub(crate) struct CompletenessFlag {
+    /// Exit with 0 even if znodes are left out.
+    #[arg(long)]
+    allow_incomplete: bool,
+}
+
+/// The numbers of znodes that a result lacks.
+#[derive(Debug, Default)]
+pub(super) struct Omissions {
+    /// Only these make the result incomplete.
+    pub(super) missing: u64,
+    pub(super) ephemerals: u64,
+    pub(super) lock_members: u64,
+}
+
+impl Omissions {
+    pub(super) fn of_plan(plan: &OperationPlan) -> Self {
+        let mut omissions = Self {
+            missing: plan.excluded_count().into(),
+            ..Self::default()
+        };
+
+        for effect in &plan.effects {
+            match effect.fact() {
+                Some(Effect::EphemeralsStay { count }) => omissions.ephemerals += u64::from(*count),
+                Some(Effect::LockMembersStay { count, .. }) => {
+                    omissions.lock_members += u64::from(*count)
+                }
+                _ => {}
+            }
+        }
+        omissions
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.missing + self.ephemerals + self.lock_members == 0
+    }
+
+    /// Such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line if znodes are missing, unless the flag allows that.
+    pub(super) fn last_line(
+        &self,
+        result: &str,
+        flag: CompletenessFlag,
+    ) -> Result<String, Failure> {
+        let counts = [
+            (self.missing, "znode is left out", "znodes are left out"),
+            (
+                self.ephemerals,
+                "ephemeral znode stays behind",
+                "ephemeral znodes stay behind",
+            ),
+            (
+                self.lock_members,
+                "member of a lock stays behind",
+                "members of locks stay behind",
+            ),
+        ];
+
+        let mut line = result.to_owned();
+        for (count, one, many) in counts.into_iter().filter(|(count, ..)| *count > 0) {
+            line += &format!(", {count} {}", if count == 1 { one } else { many });
+        }
+
+        match self.missing {
+            0 => Ok(format!("Done: {line}.")),
+            _ if flag.allow_incomplete => Ok(format!("Incomplete: {line}.")),
+            _ => Err(Failure::incomplete(format!("incomplete: {line}"))),
+        }
+    }
+}
+
+/// Adds the ID with which the result can be undone.
+pub(super) fn with_reference(
+    line: Result<String, Failure>,
+    reference: &str,
+) -> Result<String, Failure> {
+    match line {
+        Ok(line) => Ok(format!("{line} {reference}")),
+        Err(failure) => Err(Failure {
+            message: format!("{}. {reference}", failure.message),
+            ..failure
+        }),
+    }
+}

@@ -1,0 +1,252 @@
+//! Reads the files of zkui and zk-shell. Both list znodes in any order, and may lack their parents.
+//!
+//! - zkui writes a line `PARENT=NAME=VALUE` for each leaf, with `\n` for a line break (`Export.java`, `ZooKeeperUtil.importData`).
+//! - zk-shell 1.3.4 writes one JSON object, from paths to `{"content": BASE64, "acls": […]}` (`JSONProxy` in `copy_util.py`). The
+//!   site and the command line send a folder of files in this form.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::fmt;
+use std::io::BufRead;
+
+use serde::de::{Error as _, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
+use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
+
+use super::format::{Omission, ZnodeLine};
+use super::reader::{FileBuilder, Lines, ReadError, ZnodeLimit};
+
+/// zkui's users without the role ADMIN get this in place of a password.
+const ZKUI_MASK: &[u8] = b"SOPA/PIPA BLACKLISTED VALUE";
+
+/// The znodes of a file, until all are known and can be sorted.
+struct UnsortedZnodes<'a, 'b> {
+    builder: &'a mut FileBuilder<'b>,
+    lines: HashMap<ZnodePath, ZnodeLine>,
+    /// The closest common ancestor.
+    top: Option<ZnodePath>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ShellZnode {
+    /// `Some(None)` is null data. A directory of a folder has no content.
+    #[serde(default, deserialize_with = "present")]
+    content: Option<Option<Bytes>>,
+    #[serde(default)]
+    acls: Vec<ShellAclEntry>,
+}
+
+#[derive(Deserialize)]
+struct ShellAclEntry {
+    perms: u32,
+    id: ShellIdentity,
+}
+
+#[derive(Deserialize)]
+struct ShellIdentity {
+    scheme: String,
+    id: String,
+}
+
+struct ShellFile<'z, 'a, 'b> {
+    znodes: &'z mut UnsortedZnodes<'a, 'b>,
+    znode_bytes: &'z Cell<u64>,
+    /// The cause of a custom error, which serde can only pass on as text.
+    error: &'z mut Option<ReadError>,
+}
+
+pub(super) fn read_zkui(
+    text: impl BufRead,
+    builder: &mut FileBuilder<'_>,
+) -> Result<(), FileRefusal> {
+    builder.file.may_have_ephemerals = true;
+    let mut znodes = UnsortedZnodes::new(builder);
+    let mut lines = Lines::new(text);
+
+    let mut read = || loop {
+        let line = lines.next()?;
+        if line.is_empty() {
+            return Ok(());
+        }
+
+        if let Some(znode) = parse_property(line)? {
+            // A file with one property still stands for its directory.
+            znodes.include(&znode.path.parent().unwrap_or_default());
+            znodes.add(znode)?;
+        }
+    };
+
+    let result: Result<(), ReadError> = read();
+    result.map_err(|error| error.at(lines.number))?;
+    znodes.finish().map_err(|error| error.at(1))
+}
+
+/// `None` for a comment or an empty line.
+fn parse_property(line: &[u8]) -> Result<Option<ZnodeLine>, FileDefect> {
+    let line = line.strip_suffix(b"\n").unwrap_or(line);
+    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    match line.trim_ascii_start().first() {
+        None | Some(b'#') => return Ok(None),
+        Some(b'-') => return Err(FileDefect::DeletesProperty),
+        Some(_) => {}
+    }
+
+    let mut fields = line.splitn(3, |byte| *byte == b'=');
+    let mut text = || std::str::from_utf8(fields.next()?).ok();
+    let path = text().zip(text()).and_then(|(parent, name)| {
+        let parent = ZnodePath::parse(parent).ok()?;
+        parent.child(name).ok()
+    });
+    let (path, value) = path.zip(fields.next()).ok_or(FileDefect::InvalidProperty)?;
+
+    let mut znode = ZnodeLine::new(path);
+    match value {
+        ZKUI_MASK => znode.omitted = Some(Omission::Masked),
+        value => znode.base64 = Some(Bytes(with_line_breaks(value))),
+    }
+    Ok(Some(znode))
+}
+
+fn with_line_breaks(mut value: &[u8]) -> Vec<u8> {
+    let mut data = Vec::with_capacity(value.len());
+    loop {
+        let (byte, rest) = match value {
+            [b'\\', b'n', rest @ ..] => (b'\n', rest),
+            [byte, rest @ ..] => (*byte, rest),
+            [] => return data,
+        };
+        data.push(byte);
+        value = rest;
+    }
+}
+
+pub(super) fn read_zk_shell(
+    text: impl BufRead,
+    builder: &mut FileBuilder<'_>,
+) -> Result<(), FileRefusal> {
+    let mut znodes = UnsortedZnodes::new(builder);
+    let znode_bytes = &Cell::new(0);
+    let mut cause = None;
+
+    let mut json = serde_json::Deserializer::from_reader(ZnodeLimit { text, znode_bytes });
+    let file = ShellFile {
+        znodes: &mut znodes,
+        znode_bytes,
+        error: &mut cause,
+    };
+
+    if let Err(error) = json.deserialize_map(file).and_then(|()| json.end()) {
+        let line = error.line().max(1) as u64;
+        let cause = cause.unwrap_or_else(|| ReadError::of_json(error, znode_bytes.get()));
+        return Err(cause.at(line));
+    }
+    znodes.finish().map_err(|error| error.at(1))
+}
+
+fn present<'de, D: Deserializer<'de>>(content: D) -> Result<Option<Option<Bytes>>, D::Error> {
+    Option::deserialize(content).map(Some)
+}
+
+impl<'de> Visitor<'de> for ShellFile<'_, '_, '_> {
+    type Value = ();
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object with a key for each path")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some((path, znode)) = map.next_entry::<ZnodePath, ShellZnode>()? {
+            self.znode_bytes.set(0);
+
+            if let Err(error) = self.znodes.add(znode.into_line(path)) {
+                *self.error = Some(error);
+                return Err(A::Error::custom("invalid znode"));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ShellZnode {
+    fn into_line(self, path: ZnodePath) -> ZnodeLine {
+        let mut line = ZnodeLine::new(path);
+        match self.content {
+            None => line.omitted = Some(Omission::NotSaved),
+            Some(None) => line.null = true,
+            Some(data) => line.base64 = data,
+        }
+
+        let entry = |entry: ShellAclEntry| AclEntry {
+            permissions: entry.perms,
+            scheme: entry.id.scheme,
+            id: entry.id.id,
+        };
+        let acl: Vec<_> = self.acls.into_iter().map(entry).collect();
+        line.acl = Some(acl).filter(|acl| !acl.is_empty());
+        line
+    }
+}
+
+impl<'a, 'b> UnsortedZnodes<'a, 'b> {
+    fn new(builder: &'a mut FileBuilder<'b>) -> Self {
+        Self {
+            builder,
+            lines: HashMap::new(),
+            top: None,
+        }
+    }
+
+    /// Moves the top up until it is an ancestor of this path, or the path itself.
+    fn include(&mut self, path: &ZnodePath) {
+        let top = self.top.get_or_insert_with(|| path.clone());
+        while !path.is_within(top) {
+            *top = top.parent().unwrap_or_default();
+        }
+    }
+
+    fn add(&mut self, line: ZnodeLine) -> Result<(), ReadError> {
+        let entry_bytes =
+            |entry: &AclEntry| size_of_val(entry) + entry.scheme.len() + entry.id.len();
+        let acl_bytes: usize = line.acl.iter().flatten().map(entry_bytes).sum();
+        let data_bytes = line.base64.as_ref().map_or(0, |data| data.0.len());
+        let path_bytes = line.path.as_str().len();
+        self.builder
+            .reserve(size_of_val(&line) + path_bytes + data_bytes + acl_bytes)?;
+
+        self.builder.file.has_acls |= line.acl.is_some();
+        self.include(&line.path);
+
+        match self.lines.insert(line.path.clone(), line) {
+            Some(_) => Err(FileDefect::DuplicatePath.into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Adds the znodes to the file, each after its parent. Missing parents become placeholders.
+    fn finish(self) -> Result<(), ReadError> {
+        let top = self.top.ok_or(FileDefect::NoZnodes)?;
+        let builder = self.builder;
+        builder.file.top = top.clone();
+
+        let mut lines: Vec<ZnodeLine> = self.lines.into_values().collect();
+        lines.sort_unstable_by(|a, b| a.path.segments().cmp(b.path.segments()));
+
+        for line in lines {
+            FileBuilder::check_depth(&line.path)?;
+
+            let is_empty = builder.file.acls.is_empty();
+            let ancestors = std::iter::successors(line.path.parent(), ZnodePath::parent);
+            let is_missing = |path: &ZnodePath| is_empty || builder.file.tree.get(path).is_none();
+            let missing = ancestors.take_while(|path| path.is_within(&top) && is_missing(path));
+
+            for path in missing.collect::<Vec<_>>().into_iter().rev() {
+                builder.add(ZnodeLine::placeholder(path))?;
+            }
+            builder.add(line)?;
+        }
+
+        Ok(())
+    }
+}
