@@ -307,6 +307,7 @@ impl From<BulkPlan> for OperationPlan {
 
 impl Plan {
     /// The plan of a batch, or one from the audit log. It has no sentences, and no person confirms it.
+    #[cfg(feature = "facts")]
     pub fn unreviewed(digest: String, scope: ZnodePath, work: Transaction) -> Self {
         Self {
             digest,
