@@ -11,10 +11,11 @@ use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 use zooscope_system::error_chain;
 
+use super::ActionContext;
 use super::failpoint::reach;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
 use super::tree::acl_hash;
-use crate::audit::{AuditLog, SavedChange, ZnodeSnapshot};
+use crate::audit::{SavedChange, ZnodeSnapshot};
 
 #[derive(Debug)]
 pub(super) struct AclChange {
@@ -30,7 +31,7 @@ pub(super) async fn replace_acls(
     session: &SessionHandle,
     changes: &[AclChange],
     entry: &AuditEntry,
-    audit: &AuditLog,
+    context: &ActionContext,
 ) -> Verdict {
     let mut unchanged = Vec::new();
     let mut saved = Vec::new();
@@ -65,7 +66,10 @@ pub(super) async fn replace_acls(
     }
 
     if !saved.is_empty() {
-        audit
+        saved.extend(context.landmarks(session).await);
+        context
+            .app
+            .audit
             .save_snapshots(entry, saved)
             .await
             .map_err(Refusal::from)?;

@@ -298,7 +298,7 @@ impl Execution {
         }
 
         if let Some(changes) = AclChange::all_of(plan) {
-            return replace_acls(session, &changes, entry, audit).await;
+            return replace_acls(session, &changes, entry, context).await;
         }
 
         let znodes = read_znodes(session, plan).await?;
