@@ -69,6 +69,10 @@ impl Wording for Warning {
                 "Items may be processed twice. The target no longer has {}, for example because a consumer took them. The undo restores them at the source anyway.",
                 counted(*count, "moved znode")
             ),
+            Self::OriginalsGone { count } => format!(
+                "The undo removes the last copy of {}. The source of the copy has been deleted or moved since.",
+                counted(*count, "znode")
+            ),
             Self::EqualItemsMerge { count } => format!(
                 "Items may be lost. For {}, the target already has one with the same name and data, so the move only deletes them. That is right if an earlier run has copied them.",
                 counted(*count, "sequential znode")

@@ -13,7 +13,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::Acl;
-use super::change::{Change, ChangeKind, Data};
+use super::change::{Change, ChangeKind, Data, is_numbered};
 use super::counters::{Counters, Shortfall};
 use super::preflight::{CREATE, DELETE, Preflight};
 use super::unused_import::without_imports;
@@ -81,9 +81,9 @@ impl TreeBuilder {
         earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
     }
 
-    /// The lock that a new znode would join, so that it must be left out.
+    /// The lock of which a new znode would be a member, so that it must be left out.
     pub(super) fn joined_lock(&self, path: &ZnodePath) -> Option<ZnodePath> {
-        let parent = path.parent()?;
+        let parent = path.parent().filter(|_| is_numbered(path))?;
         self.directories.get(&parent)?.check(path.name()).err()?;
         enclosing_lock(&self.revision, &parent)
     }

@@ -25,6 +25,8 @@ pub(super) struct Change {
     pub(super) kind: ChangeKind,
     /// Set if it writes a copy. The change is skipped if the source has changed.
     pub(super) source: Option<Box<Source>>,
+    /// Set if a move or its undo destroys data here. The change is skipped unless the copy exists.
+    pub(super) copy: Option<Box<MovedTo>>,
 }
 
 /// The znode from which a change has its data or its ACL, as it was when the change was planned.
@@ -60,8 +62,6 @@ pub(super) enum ChangeKind {
         expected: Stat,
         /// Known if the undo was checked.
         acl: Option<Acl>,
-        /// A move deletes a znode only if it has a copy.
-        copy: Option<Box<MovedTo>>,
     },
 }
 
@@ -124,6 +124,7 @@ impl Change {
             path,
             kind,
             source: None,
+            copy: None,
         }
     }
 
@@ -131,7 +132,6 @@ impl Change {
         let kind = ChangeKind::Delete {
             expected,
             acl: None,
-            copy: None,
         };
         Self::new(path, kind)
     }
@@ -167,10 +167,7 @@ impl Change {
     }
 
     pub(super) fn moved_to(&self) -> Option<&MovedTo> {
-        match &self.kind {
-            ChangeKind::Delete { copy, .. } => copy.as_deref(),
-            _ => None,
-        }
+        self.copy.as_deref()
     }
 
     /// The znode that must not exist, because it would mean that a consumer has this item.
@@ -421,4 +418,10 @@ fn hash_acl<'a>(hash: &mut Sha256, entries: impl ExactSizeIterator<Item = &'a Ac
 pub(super) fn hash_part(hash: &mut Sha256, bytes: &[u8]) {
     hash.update((bytes.len() as u64).to_be_bytes());
     hash.update(bytes);
+}
+
+/// Whether a name ends with the ten digits that ZooKeeper appends.
+pub(super) fn is_numbered(path: &ZnodePath) -> bool {
+    let digits = path.name().bytes().rev().take_while(u8::is_ascii_digit);
+    digits.count() >= 10
 }

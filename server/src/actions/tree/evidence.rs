@@ -188,10 +188,7 @@ pub(super) async fn refused_changes(
         ChangeKind::Create {
             claim: Some(claim), ..
         } if *claim == culprit => true,
-        ChangeKind::Delete {
-            copy: Some(copy), ..
-        } if copy.path == culprit => true,
-        _ => change.path == culprit,
+        _ => change.path == culprit || change.moved_to().is_some_and(|copy| copy.path == culprit),
     };
     match batch.iter().position(is_culprit) {
         _ if !skipped.is_empty() => skipped,

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::ZnodePath;
 
-use super::change::{Change, ChangeKind, batches};
+use super::change::{Change, batches};
 use super::draft::Part;
 
 /// `target` and `source` have the changes of both sides. The deletions in `source` have children before their parents.
@@ -58,12 +58,7 @@ fn split_deletions(
     let mut items = Vec::new();
     let mut others = Vec::new();
     for deletion in deletions {
-        let ChangeKind::Delete {
-            expected,
-            copy: Some(copy),
-            ..
-        } = &deletion.kind
-        else {
+        let Some((expected, copy)) = deletion.expected().zip(deletion.moved_to()) else {
             others.push(deletion);
             continue;
         };

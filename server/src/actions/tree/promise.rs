@@ -169,7 +169,7 @@ pub(super) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> 
     let mut znodes = 0;
     let mut bytes = 0;
     for change in changes {
-        let is_moved = matches!(change.kind, ChangeKind::Delete { copy: Some(_), .. });
+        let is_moved = change.moved_to().is_some();
         znodes += usize::from(change.is_item() && !is_moved);
         bytes += change.saved_bytes();
     }

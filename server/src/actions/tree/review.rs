@@ -4,7 +4,7 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::bulk::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::compare::{ShownData, ZnodeContent};
-use zooscope_protocol::{Node, Refusal, ZnodePath};
+use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
 use super::TreeJob;
 use super::change::{Change, ChangeKind, Data};
@@ -78,6 +78,12 @@ impl ActionContext {
             acl: node.acl,
         });
         let mut after = written_content(change, before.as_ref(), source_data);
+
+        if let (Action::Restore(_), Some(after)) = (&part.action, &mut after) {
+            after
+                .data
+                .take_if(|_| self.is_masked_in_audit(&change.path));
+        }
 
         let sources = change.source.iter().map(|source| &source.path);
         let is_masked = sources

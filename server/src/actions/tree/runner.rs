@@ -231,15 +231,13 @@ impl<'a> TreeRun<'a> {
         let refusal = match &change.kind {
             ChangeKind::Create { .. } => parent_missing(path.parent()?)?,
             ChangeKind::RaiseCounter { .. } => parent_missing(path.clone())?,
-            ChangeKind::Delete { copy: Some(_), .. } if self.vanished.contains(path) => {
+            ChangeKind::Delete { .. } if change.copy.is_some() && self.vanished.contains(path) => {
                 TreeRefusal::DeletedByOthers { path: path.into() }
             }
             ChangeKind::Delete { .. } if self.not_empty.contains(path) => {
                 TreeRefusal::HasOtherChildren { path: path.into() }
             }
-            ChangeKind::Delete { .. } if is_uncopied() => {
-                TreeRefusal::NotCopied { path: path.into() }
-            }
+            _ if is_uncopied() => TreeRefusal::NotCopied { path: path.into() },
             _ => return None,
         };
         Some(refusal.into())

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use zooscope_cluster::HardQuota;
 use zooscope_model::{
     CheckedTree, ClusterState, Revision, Tree, TreeLimit, Znode, check_reserved, deletable_tree,
-    item_claim, movable_tree, recipe_directory, system_warning, target,
+    enclosing_lock, item_claim, movable_tree, recipe_directory, system_warning, target,
 };
 use zooscope_protocol::action::refusal::{AccessRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
-    AclSource, DifferentZnodes, Effect, SavedContent, SurplusZnodes, Transfer, Warning,
+    AclSource, DifferentZnodes, Effect, IrreversibleChange, SavedContent, SurplusZnodes, Transfer,
+    Warning,
 };
 use zooscope_protocol::bulk::{BulkAction, TransferPlan};
 use zooscope_protocol::compare::{DifferenceKind, TreeSource, ZnodeDifference};
@@ -19,7 +20,7 @@ use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{Action, ClusterInfo, Permission, Refusal, Target, Timestamp, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder, parent_acl_unknown};
-use super::change::{Change, ChangeKind, Data, MovedTo, Source, data_length};
+use super::change::{Change, ChangeKind, Data, MovedTo, Source, data_length, is_numbered};
 use super::draft::{Part, TreeDraft};
 use super::moves::interleave;
 use super::preflight::{DELETE, Preflight};
@@ -523,28 +524,21 @@ impl<'a> TransferPlanner<'a> {
                 return None;
             }
 
-            let kind = ChangeKind::Delete {
-                expected: *copied.stat(),
-                acl: None,
-                copy: Some(Box::new(MovedTo {
-                    path: copy,
-                    must_be_equal: true,
-                    claim: item_claim(&source.revision, path),
-                })),
-            };
-            Some(Change::new(path.clone(), kind))
+            let copy = Some(Box::new(MovedTo {
+                path: copy,
+                must_be_equal: true,
+                claim: item_claim(&source.revision, path),
+            }));
+            Some(Change {
+                copy,
+                ..Change::delete(path.clone(), *copied.stat())
+            })
         };
         let subtree = deletions(&source.context, &source.revision, top, movable_tree, delete)?;
 
         let is_merged = |change: &&Change| {
-            let digits = change
-                .path
-                .name()
-                .bytes()
-                .rev()
-                .take_while(u8::is_ascii_digit);
             let copy = change.moved_to();
-            copy.is_some_and(|copy| !self.builder.creates(&copy.path)) && digits.count() >= 10
+            copy.is_some_and(|copy| !self.builder.creates(&copy.path)) && is_numbered(&change.path)
         };
         let count = to_u32(subtree.changes.iter().filter(is_merged).count());
         self.draft
@@ -557,6 +551,12 @@ impl<'a> TransferPlanner<'a> {
             kept: to_u32(subtree.kept),
         });
         self.draft.warn(subtree.warnings);
+
+        if subtree.keeps_top && deletes_inside_lock(&source.revision, &subtree.changes) {
+            let change = IrreversibleChange::DeleteInsideLock;
+            self.draft
+                .add_promise((vec![Warning::NoUndo { change }], Vec::new()));
+        }
 
         let is_between_clusters = source.context.name() != self.context.name();
         self.draft
@@ -839,6 +839,16 @@ impl<'a> TransferPlanner<'a> {
         }
         self.draft.into_first_refusal().unwrap_or(nothing.into())
     }
+}
+
+/// Whether a znode is deleted from a lock whose directory stays.
+fn deletes_inside_lock(state: &ClusterState, deletions: &[Change]) -> bool {
+    let deleted: HashSet<&ZnodePath> = deletions.iter().map(|change| &change.path).collect();
+    let mut locks = deleted
+        .iter()
+        .filter_map(|path| enclosing_lock(state, &path.parent()?));
+
+    locks.any(|lock| !deleted.contains(&lock))
 }
 
 fn quota_warning((quota, growth): &(HardQuota, i64)) -> Option<Warning> {

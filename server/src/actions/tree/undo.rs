@@ -22,7 +22,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Stat, Step, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder};
-use super::change::{Change, ChangeKind, Data, MovedTo, Steps};
+use super::change::{Change, ChangeKind, Data, MovedTo, Steps, is_numbered};
 use super::draft::{Part, TreeDraft};
 use super::preflight::Preflight;
 use super::{Payloads, acl_hash, data_hash};
@@ -106,16 +106,16 @@ impl ActionContext {
         let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
         if !entries.iter().any(|entry| entry.cluster == self.name()) {
             // A move is listed in the cluster of its target, even if it has only deleted its source.
-            let source = self
-                .recorded_move(&first.audit_id)
-                .await?
-                .map(|moved| moved.from);
+            let action = self.recorded_action(&first.audit_id).await?;
             if !matches!(
-                source,
-                Some(TreeSource::Subtree {
-                    cluster: Some(_),
+                action,
+                Some(Action::Move(Transfer {
+                    from: TreeSource::Subtree {
+                        cluster: Some(_),
+                        ..
+                    },
                     ..
-                })
+                }))
             ) {
                 return Err(OperationRefusal::JobNotLogged.into());
             }
@@ -139,9 +139,13 @@ impl ActionContext {
 
     /// `transactions` are audit IDs with their clusters.
     async fn draft_undo(&self, transactions: Vec<(String, String)>) -> Result<TreeDraft, Refusal> {
-        let moved = match transactions.first() {
-            Some((audit_id, _)) => self.recorded_move(audit_id).await?,
+        let action = match transactions.first() {
+            Some((audit_id, _)) => self.recorded_action(audit_id).await?,
             None => None,
+        };
+        let moved = match &action {
+            Some(Action::Move(transfer)) => Some(transfer),
+            _ => None,
         };
 
         let names: BTreeSet<&String> = transactions.iter().map(|(_, cluster)| cluster).collect();
@@ -161,8 +165,8 @@ impl ActionContext {
             clusters.insert(name.clone(), undo);
         }
 
-        let regions = self.undo_regions(&scopes, moved.as_ref());
-        if let Some(moved) = moved.as_ref().filter(|_| !scopes.is_empty()) {
+        let regions = self.undo_regions(&scopes, moved);
+        if let Some(moved) = moved.filter(|_| !scopes.is_empty()) {
             scopes
                 .entry(self.name().to_owned())
                 .or_insert_with(|| moved.to.clone());
@@ -210,8 +214,10 @@ impl ActionContext {
             draft.warn((moved.is_some() && count > 0).then_some(Warning::CopiesGone { count }));
             undo.finish(&cluster, &mut draft).await?;
         }
-        if let Some(moved) = &moved {
-            self.keep_last_copies(moved, &mut draft)?;
+        match &action {
+            Some(Action::Move(moved)) => self.keep_last_copies(moved, &mut draft)?,
+            Some(Action::Copy(copied)) => draft.warn(self.last_copies_warning(copied, &draft)),
+            _ => {}
         }
 
         draft.job.parts.retain(|part| !part.changes.is_empty());
@@ -250,16 +256,36 @@ impl ActionContext {
         scopes.iter().map(region).collect()
     }
 
-    /// `None` unless the transaction belongs to a move.
-    async fn recorded_move(&self, audit_id: &str) -> Result<Option<Transfer>, Refusal> {
+    async fn recorded_action(&self, audit_id: &str) -> Result<Option<Action>, Refusal> {
         let action = self.app.audit.action(audit_id).await?;
         let lines = action.map(|action| action.lines);
         let plan = lines.iter().flatten().find_map(recorded_plan);
 
-        Ok(match plan.map(|plan| plan.work.action) {
-            Some(Action::Move(transfer)) => Some(transfer),
-            _ => None,
-        })
+        Ok(plan.map(|plan| plan.work.action))
+    }
+
+    /// The warning if the undo of a copy deletes or replaces znodes whose sources are gone.
+    fn last_copies_warning(&self, copied: &Transfer, draft: &TreeDraft) -> Option<Warning> {
+        let TreeSource::Subtree { cluster, path: top } = &copied.from else {
+            return None;
+        };
+        let source = self
+            .in_cluster(cluster.as_deref().unwrap_or(self.name()))
+            .ok()?;
+        let (revision, visibility) = (source.mirror.current(), source.visibility());
+
+        let destroying = draft.job.changes().filter(|change| {
+            matches!(
+                change.kind,
+                ChangeKind::Delete { .. } | ChangeKind::SetData { .. }
+            )
+        });
+        let sources = destroying.filter_map(|change| change.path.rebased(&copied.to, top));
+        let gone =
+            sources.filter(|path| visibility.can_see(path) && revision.tree.get(path).is_none());
+
+        let count = to_u32(gone.count());
+        (count > 0).then_some(Warning::OriginalsGone { count })
     }
 
     /// The undo of a move removes a copy only if its source is still there or comes back.
@@ -302,15 +328,13 @@ impl ActionContext {
                     TreeRefusal::HasOtherChildren { path: path.into() }
                 } else {
                     // The execution may fail to restore the source, too.
-                    if let ChangeKind::Delete { copy, .. } = &mut change.kind {
-                        *copy = source.map(|path| {
-                            Box::new(MovedTo {
-                                path,
-                                must_be_equal: false,
-                                claim: None,
-                            })
-                        });
-                    }
+                    change.copy = source.map(|path| {
+                        Box::new(MovedTo {
+                            path,
+                            must_be_equal: false,
+                            claim: None,
+                        })
+                    });
                     return true;
                 };
 
@@ -379,6 +403,12 @@ impl ActionContext {
             ran_here,
             ephemerals,
         })
+    }
+
+    /// Saved data of such a znode leaves the audit log only as the download of an administrator, which is audited.
+    pub(super) fn is_masked_in_audit(&self, path: &ZnodePath) -> bool {
+        let masks = &self.app.config.audit.masks;
+        masks.iter().any(|mask| mask.covers(path))
     }
 
     fn describe_undo(&self, draft: &mut TreeDraft) {
@@ -484,6 +514,9 @@ impl ActionContext {
             ChangeKind::SetData { .. } | ChangeKind::Delete { .. } => Guard::SameSubtree,
         };
 
+        plan.work
+            .preview
+            .take_if(|preview| self.is_masked_in_audit(&preview.path));
         plan.work.guards = vec![guard.into()];
         plan.effects = Statement::all(effects);
         Ok((plan, steps.payloads))
@@ -578,8 +611,11 @@ impl ClusterUndo {
                 let refusal = ZnodeRefusal::WasInsideLock {
                     lock: (&lock).into(),
                 };
-                draft.lock_members.push((lock, refusal.into()));
-                continue;
+                if is_numbered(&path) {
+                    draft.lock_members.push((lock, refusal.into()));
+                    continue;
+                }
+                Err(refusal.into())
             } else if is_deletion(&znode) {
                 self.recreate(znode).await?
             } else {

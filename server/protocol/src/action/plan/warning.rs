@@ -136,6 +136,10 @@ fact!(
         CopiesGone {
             count: u32,
         },
+        /// The undo of a copy deletes or replaces `count` znodes whose sources are gone.
+        OriginalsGone {
+            count: u32,
+        },
         /// A move deletes `count` sequential znodes without copying them, because the target has equal ones.
         EqualItemsMerge {
             count: u32,

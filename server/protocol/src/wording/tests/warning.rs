@@ -197,6 +197,7 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::LeftOut { count: 4 },
         Warning::ItemsConsumed,
         Warning::CopiesGone { count: 2 },
+        Warning::OriginalsGone { count: 2 },
         Warning::EqualItemsMerge { count: 2 },
         Warning::MovesRecipes {
             named: vec![RecipeDirectory {
