@@ -7,7 +7,8 @@ use zooscope::tree_file::MAX_FILE_BYTES;
 use zooscope_protocol::compare::FolderUpload;
 use zooscope_protocol::{Bytes, ZnodePath};
 
-/// The top znode is a child of the root, with the name of the folder. Links to files are followed, as in a mounted ConfigMap.
+/// The top znode is a child of the root, with the name of the folder. Links to files are followed, as in a mounted ConfigMap,
+/// whose own entries start with `..` and are skipped.
 pub(super) fn read(folder: &Path) -> anyhow::Result<Vec<u8>> {
     let folder = folder
         .canonicalize()
@@ -37,7 +38,10 @@ pub(super) fn read(folder: &Path) -> anyhow::Result<Vec<u8>> {
             upload.add(path, Some(Bytes(data)));
         } else if metadata.is_dir() && !file.is_symlink() {
             for entry in file.read_dir().with_context(cannot_read)? {
-                pending.push((path.clone(), entry.with_context(cannot_read)?.path()));
+                let entry = entry.with_context(cannot_read)?;
+                if !entry.file_name().as_encoded_bytes().starts_with(b"..") {
+                    pending.push((path.clone(), entry.path()));
+                }
             }
             upload.add(path, None);
         } else {

@@ -60,6 +60,8 @@ fn counter_after(name: &str) -> i32 {
     let digits = start.and_then(|start| name.get(start..));
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
 
+    // A number from a billion on is more likely a time, and no counter could be raised that far.
+    let digits = digits.filter(|digits| digits.starts_with('0'));
     let number = digits.and_then(|digits| digits.parse::<i32>().ok());
     number.map_or(0, |number| number.saturating_add(1))
 }
