@@ -22,6 +22,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope::config;
+use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_system::error_chain;
@@ -203,6 +204,7 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     /// The code, if the console has refused the request.
     pub(crate) refusal: Option<RefusalCode>,
+    pub(crate) fact: Option<Box<Reason>>,
 }
 
 impl Failure {
@@ -211,6 +213,7 @@ impl Failure {
             exit_code: 1,
             message: message.into(),
             refusal: None,
+            fact: None,
         }
     }
 
@@ -219,6 +222,7 @@ impl Failure {
             exit_code: 2,
             message: message.into(),
             refusal: None,
+            fact: None,
         }
     }
 

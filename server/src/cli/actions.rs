@@ -5,6 +5,7 @@ use std::io::IsTerminal as _;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Value, json};
+use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
@@ -168,7 +169,10 @@ pub(super) async fn execute(
     completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
-    let answer = client.post("plans", &json!(request)).await?;
+    let answer = match client.post("plans", &json!(request)).await {
+        Ok(answer) => answer,
+        Err(failure) => return report_without_plan(failure, completeness, flags),
+    };
     let body: OperationPlanBody = from_json(&answer)?;
     let description = describe(&body.plan, &client.cluster, flags.verbose);
 
@@ -218,6 +222,32 @@ pub(super) async fn execute(
         print(last_line + "\n")?;
     }
     Ok(())
+}
+
+/// A transfer that has nothing to write is no failure, so that a script can run twice.
+fn report_without_plan(
+    failure: Failure,
+    completeness: CompletenessFlag,
+    flags: &ActionFlags,
+) -> Result<(), Failure> {
+    let Some(&Reason::Tree(TreeRefusal::NothingToWrite { different, .. })) =
+        failure.fact.as_deref()
+    else {
+        return Err(failure);
+    };
+
+    note!("{}", failure.message);
+    let omissions = Omissions {
+        missing: different,
+        ..Omissions::default()
+    };
+    let last_line = omissions.last_line("nothing to write", completeness)?;
+
+    let output = match flags.json {
+        true => json!({"operation": null}).to_string(),
+        false => last_line,
+    };
+    print(output + "\n").map(drop)
 }
 
 fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<ExecuteRequest, Failure> {

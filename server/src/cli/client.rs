@@ -446,7 +446,12 @@ impl Client {
 
         // A newer console may have codes that this version does not know.
         let refusal = code.parse().ok();
-        Err(Failure { refusal, ..failure })
+        let fact = from_json(&problem["fact"]).ok();
+        Err(Failure {
+            refusal,
+            fact,
+            ..failure
+        })
     }
 
     fn read_moment(&self, headers: &HeaderMap, parameters: &Parameters<'_>) -> Option<FilesMoment> {

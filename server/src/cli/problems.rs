@@ -39,6 +39,7 @@ pub(super) fn check(list: &ProblemList, threshold: Severity) -> Option<Failure> 
             exit_code: 3,
             message: format!("found a problem with the severity {}", severity(worst)),
             refusal: None,
+            fact: None,
         });
     }
 
