@@ -95,7 +95,7 @@ impl Editor {
             match data.len() {
                 _ if is_same => Err("No changes."),
                 0..=SetData::MAX_DATA => Ok(data),
-                _ => Err("The data must not exceed 1 MB."),
+                _ => Err("The data must not exceed 16 MB."),
             }
         });
 
@@ -368,7 +368,7 @@ fn json_tools(editor: Editor, field: NodeRef<Textarea>) -> AnyView {
 
     let disabled_reason = move || {
         let is_possible = draft.read().indented(SetData::MAX_DATA).is_some();
-        (!is_possible).then(|| "Only valid JSON up to 1 MB can be formatted.".to_owned())
+        (!is_possible).then(|| "Only valid JSON up to 16 MB can be formatted.".to_owned())
     };
 
     let indent = move || {
