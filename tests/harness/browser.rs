@@ -55,7 +55,6 @@ impl Browser {
     pub async fn start_with(options: BrowserOptions<'_>) -> Self {
         let driver = require(Driver::start().await);
         let mut arguments = vec![
-            "--headless=new".to_owned(),
             "--disable-gpu".to_owned(),
             "--disable-dev-shm-usage".to_owned(),
             "--no-first-run".to_owned(),
@@ -80,6 +79,15 @@ impl Browser {
         }
 
         let mut capabilities = serde_json::Map::new();
+        if driver
+            .chromium
+            .to_string_lossy()
+            .ends_with("headless-shell")
+        {
+            capabilities.insert("browserName".to_owned(), json!("chrome-headless-shell"));
+        } else {
+            arguments.push("--headless=new".to_owned());
+        }
         capabilities.insert(
             "goog:chromeOptions".to_owned(),
             json!({"args": arguments, "binary": driver.chromium}),

@@ -24,11 +24,13 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) async fn start() -> Result<Self, MissingRequirement> {
-        let hint = "Debian: `apt install chromium chromium-driver`";
+        let hint = "Debian: `apt install chromium-headless-shell chromium-driver`";
         let chromedriver = find_program("ZOOSCOPE_CHROMEDRIVER", &["chromedriver"], hint)?;
         let chromium = find_program(
             "ZOOSCOPE_CHROMIUM",
             &[
+                // It starts in a ninth of the time, because it has no user interface of its own.
+                "chromium-headless-shell",
                 "chromium",
                 "chromium-browser",
                 "google-chrome",
