@@ -109,6 +109,7 @@ soak:
 	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
 	ZOOSCOPE_ENSEMBLE_SECONDS=3600 $(SOAK) --test servers -- campaign:: --nocapture --test-threads=2
 	cargo build --locked --bin zooscope
+	ZOOSCOPE_TRANSFER_SECONDS=3600 cargo test --locked --test campaigns -- transfers:: --nocapture
 	ZOOSCOPE_CRASHES=500 cargo test --locked --test campaigns -- crashes interrupted_moves --nocapture
 
 # Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.

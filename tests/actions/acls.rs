@@ -172,8 +172,8 @@ async fn acls_of_subtree_are_replaced_and_restored() {
         "the whole subtree is mirrored",
         TIMEOUT,
         async || match console.plan_bulk(&request).await {
-            Ok(plan) if plan.count == 1_051 => Ok(plan),
-            other => Err(other.map(|plan| plan.count)),
+            Ok(plan) if plan.work.count == 1_051 => Ok(plan),
+            other => Err(other.map(|plan| plan.work.count)),
         },
     )
     .await;

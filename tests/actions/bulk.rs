@@ -27,7 +27,7 @@ async fn bulk_skips_changed_items() {
     let request = bulk_request(BulkAction::DeadLetter {}, "/bulk/queue", Some("POISON"));
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!(
-        (plan.count, plan.batches, plan.work.excluded_count),
+        (plan.work.count, plan.work.batches, plan.work.excluded_count),
         (130, 3, 0)
     );
     assert_eq!(plan.confirm.expected, "130");
@@ -167,7 +167,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         select: select(&targets),
     };
     let plan = console.plan_bulk(&request).await.unwrap();
-    assert_eq!((plan.count, plan.work.excluded_count), (399, 1));
+    assert_eq!((plan.work.count, plan.work.excluded_count), (399, 1));
     assert_eq!(
         (plan.excluded[0].refusal.code, &plan.excluded[0].path),
         (RefusalCode::Changed, &targets[7].path)
@@ -226,7 +226,7 @@ async fn unknown_outcome_ends_bulk() {
 
     let request = bulk_request(BulkAction::DeadLetter {}, "/unknown/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
-    assert_eq!(plan.batches, 3);
+    assert_eq!(plan.work.batches, 3);
 
     // Stop the traffic before the second batch is sent.
     console.arm_failpoint("read_again", 2);
@@ -302,7 +302,7 @@ async fn three_failures_in_a_row_end_bulk() {
 
     let request = bulk_request(BulkAction::Delete {}, "/broken/queue", None);
     let plan = console.plan_bulk(&request).await.unwrap();
-    assert_eq!(plan.count, 10);
+    assert_eq!(plan.work.count, 10);
 
     console
         .start_bulk(&plan.digest, &confirmation("10", "broken"))

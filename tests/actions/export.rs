@@ -47,10 +47,8 @@ fn znodes(lines: &[String]) -> Vec<Value> {
 
     let text: String = znodes.iter().map(|line| format!("{line}\n")).collect();
     let end: Value = serde_json::from_str(end).unwrap();
-    assert_eq!(
-        end,
-        json!({"znodes": znodes.len(), "sha256": hex_sha256(&text)})
-    );
+    assert_eq!(end["znodes"], znodes.len());
+    assert_eq!(end["sha256"], hex_sha256(&text));
 
     znodes
         .iter()

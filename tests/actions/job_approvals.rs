@@ -31,7 +31,7 @@ async fn run_approved(owner: &ApiClient, approver: &ApiClient, plan: &BulkPlan) 
     let ended = owner.run_bulk(plan, TIMEOUT).await;
     assert_eq!(
         (ended.state, ended.done),
-        (BulkState::Done, plan.count),
+        (BulkState::Done, plan.work.count),
         "{ended:?}"
     );
     ended

@@ -3,12 +3,15 @@
 mod acls;
 mod actions;
 mod audit;
+mod backups;
 mod bulk;
 mod compare;
 mod export;
 mod item_actions;
 mod job_approvals;
+mod job_reviews;
 mod masked_plans;
+mod moves;
 mod old_audit;
 mod plans;
 mod policy;

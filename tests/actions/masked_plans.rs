@@ -106,7 +106,7 @@ async fn preview_is_whole_masked_and_not_logged() {
         data: Bytes(b"new".to_vec()),
     });
     let (plan, _) = bob.execute_action(&edit).await;
-    let preview = plan.preview.unwrap();
+    let preview = plan.work.preview.unwrap();
     assert_eq!(preview.before, Some(ShownData::whole(Some(&large))));
     assert_eq!(preview.after, Some(ShownData::whole(Some(b"new"))));
 
@@ -161,7 +161,7 @@ async fn digest_cannot_be_computed_from_a_guess() {
     let guess = other.console.sign_in("bob").await.plan(&create).await;
     let [plan, guess] = [plan, guess].map(Result::unwrap);
 
-    assert_eq!(plan.steps, guess.steps);
+    assert_eq!(plan.work.steps, guess.work.steps);
     assert_ne!(plan.digest, guess.digest);
 }
 
@@ -206,7 +206,7 @@ async fn acl_of_masked_znode_cannot_be_changed() {
     assert_eq!(code(&undo).await, forbidden);
 
     let job = bob.plan_bulk(&set_acls).await.unwrap();
-    assert_eq!(bob.run_bulk(&job, TIMEOUT).await.done, job.count);
+    assert_eq!(bob.run_bulk(&job, TIMEOUT).await.done, job.work.count);
 
     let undo = json!({"action": {"type": "restore"}, "select": {"job": job.digest}});
     assert_eq!(job_code(&undo).await, forbidden);

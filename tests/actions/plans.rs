@@ -326,7 +326,7 @@ async fn evict_with_additional_lock_needs_new_review() {
         .plan(&Action::Evict(SessionTarget { session }))
         .await
         .unwrap();
-    assert_eq!(reviewed.deleted_znodes().count(), 1);
+    assert_eq!(reviewed.work.deleted_znodes().count(), 1);
 
     // The session acquires another lock during the review.
     kazoo.hold("two").await;
@@ -340,7 +340,7 @@ async fn evict_with_additional_lock_needs_new_review() {
 
     let plan = refused.plan.expect("the new plan");
     assert!(
-        plan.deleted_znodes().count() == 2 && plan.digest != reviewed.digest,
+        plan.work.deleted_znodes().count() == 2 && plan.digest != reviewed.digest,
         "{plan:?}"
     );
 

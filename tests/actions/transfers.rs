@@ -100,13 +100,13 @@ async fn options_decide_about_different_and_surplus_znodes() {
         different: 3,
         ..ComparisonCounts::default()
     };
-    assert_eq!(review.transfer.unwrap().comparison.counts, counts);
+    assert_eq!(review.transfer.unwrap().comparison.unwrap().counts, counts);
 
     let replace = json!({"different": "replace", "surplus": "delete"});
     let inherit = json!({"different": "replace", "acls": "inherit"});
     let requests = [
         import(&upload, "/shop/to", json!({})),
-        import(&upload, "/shop/to", replace.clone()),
+        import(&upload, "/shop/to", replace),
         import(&upload, "/shop/to", inherit.clone()),
         transfer(
             "copy",
@@ -116,7 +116,12 @@ async fn options_decide_about_different_and_surplus_znodes() {
         ),
         transfer("copy", "/shop/from", "/shop/to", inherit),
         transfer("move", "/shop/from", "/shop/to", json!({})),
-        transfer("move", "/shop/from", "/shop/to", replace),
+        transfer(
+            "move",
+            "/shop/from",
+            "/shop/to",
+            json!({"different": "replace"}),
+        ),
     ];
 
     for request in &requests {

@@ -70,7 +70,7 @@ async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
                 work: Work::Batches(work),
                 ..
             }) if work.count as usize == znodes => Ok(target),
-            other => Err(other.map(|plan| plan.digest().to_owned())),
+            other => Err(other.map(|plan| plan.digest)),
         }
     })
     .await
@@ -156,7 +156,7 @@ async fn large_data_is_replaced_and_restored() {
         "the mirror has only the beginning"
     );
 
-    let data = vec![2; SetData::MAX_DATA];
+    let data = vec![2; SetData::DEFAULT_MAX_DATA];
     let (_, executed) = console.execute_action(&set_data(&target, &data)).await;
     assert_eq!(client.get_data("/app/blob").await.unwrap().0, data);
     assert!(
@@ -316,15 +316,15 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
     let tree = eventually("the whole subtree is mirrored", TIMEOUT, async || {
         let target = wait_for_tree(console, "/app/large", before.len()).await;
         let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
-        if plan.count as usize == before.len() {
+        if plan.work.count as usize == before.len() {
             Ok(plan)
         } else {
-            Err(plan.count)
+            Err(plan.work.count)
         }
     })
     .await;
 
-    assert_eq!(tree.batches, 3);
+    assert_eq!(tree.work.batches, 3);
     // A client writes into the subtree after the plan.
     zookeeper::put(&client, "/app/large/7/new", b"").await;
 
@@ -407,7 +407,7 @@ async fn policy_decides_who_changes_znodes() {
         json!({"action": action, "select": {"tree": target}})
     };
 
-    assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().count, 1);
+    assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().work.count, 1);
     bob.wait_for_target("/open/tree/hidden").await;
     let hidden = ann
         .plan_bulk(&set_acls(&bob.wait_for_target("/open/tree").await))

@@ -85,14 +85,18 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
         .unwrap()
 }
 
-/// Confirms the job in the plan dialog, and waits until it is done.
-pub(crate) async fn run_job(browser: &Browser) {
+pub(crate) async fn confirm_job(browser: &Browser) {
     browser.find_id("bulk-plan").await;
     let confirmation = browser.text(&format!("{PLAN_DIALOG} .expected")).await;
 
     browser.fill("plan-reason", "a test").await;
     browser.fill("plan-confirm", &confirmation).await;
     browser.click("plan-execute").await;
+}
+
+/// Confirms the job in the plan dialog, and waits until it is done.
+pub(crate) async fn run_job(browser: &Browser) {
+    confirm_job(browser).await;
     browser
         .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
         .await;

@@ -11,7 +11,7 @@ use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{PLAN_DIALOG, open_screen, run_job, wait_until_live};
+use crate::helpers::{PLAN_DIALOG, confirm_job, open_screen, run_job, wait_until_live};
 use crate::znodes::MENU_BUTTON;
 
 const DIFFERENCE: &str = "[data-testid=difference]";
@@ -67,8 +67,25 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     browser
         .wait_for_count(&format!("{PLAN_DIALOG} {DIFFERENCE}"), 3)
         .await;
+
+    // The review shows the data of the plan, whatever the source has by now.
+    zookeeper::put(&client, "/compare/staging/search", b"shards=9").await;
+    let row = format!("{PLAN_DIALOG} {DIFFERENCE}[data-path='/compare/prod/search']");
+    browser.click_selector(&format!("{row} summary")).await;
+    browser
+        .wait_for_texts(&row, &["shards=4", "The job will skip it."])
+        .await;
     check_appearance(&browser, "copy-review").await;
 
+    confirm_job(&browser).await;
+    browser
+        .wait_for_texts(PLAN_DIALOG, &["Incomplete", "/compare/prod/search"])
+        .await;
+    check_appearance(&browser, "copy-incomplete").await;
+
+    browser.click("plan-close").await;
+    browser.click("compare-copy").await;
+    browser.click("transfer-review").await;
     run_job(&browser).await;
     assert_eq!(
         contents(&client, "/compare/prod").await,
@@ -134,6 +151,40 @@ async fn export_is_imported_and_the_import_undone() {
         Vec::from_iter(left.keys()),
         ["/import/target", "/import/target/kept"]
     );
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn folder_is_imported() {
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/folders", b"").await;
+    fixture.console.wait_for_znode("/folders").await;
+
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path().join("conf");
+    std::fs::create_dir_all(folder.join("lang")).unwrap();
+    std::fs::write(folder.join("lang/stopwords.txt"), b"a\xff").unwrap();
+
+    open_screen(&browser, &fixture.console, "tree?path=/folders").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-import").await;
+    let field = browser
+        .find("[data-testid=upload-folder][webkitdirectory]")
+        .await;
+    field.send_keys(folder.to_str().unwrap()).await.unwrap();
+    browser
+        .wait_for_text("[data-testid=upload-state]", "3 znodes of /conf")
+        .await;
+
+    browser.click("transfer-review").await;
+    run_job(&browser).await;
+    let (data, _) = client
+        .get_data("/folders/conf/lang/stopwords.txt")
+        .await
+        .unwrap();
+    assert_eq!(data, b"a\xff");
     browser.close().await;
 }
 

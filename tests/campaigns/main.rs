@@ -15,4 +15,5 @@ mod race;
 mod restricted_user;
 mod round_trips;
 mod scale;
+mod transfers;
 mod undo;

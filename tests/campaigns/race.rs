@@ -66,7 +66,7 @@ async fn release_repeatedly(
             Ok(executed) if executed.outcome == Outcome::Done => {
                 counts
                     .done
-                    .extend(plan.deleted_znodes().map(|znode| ForeignDeletion {
+                    .extend(plan.work.deleted_znodes().map(|znode| ForeignDeletion {
                         path: znode.path.to_string(),
                         czxid: znode.czxid.0,
                     }));

@@ -157,7 +157,7 @@ impl Campaign {
 
         Some(match self.random.pick(0..4) {
             0 => {
-                let data = Bytes(self.random_data(SetData::MAX_DATA));
+                let data = Bytes(self.random_data(SetData::DEFAULT_MAX_DATA));
                 Action::SetData(SetData { target, data })
             }
             1 => Action::SetAcl(SetAcl {

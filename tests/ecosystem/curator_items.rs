@@ -249,8 +249,8 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
             "the plan follows the item",
             TIMEOUT,
             async || match console.plan(&action).await {
-                Ok(current) if current.identities[0].path != item.path => Ok(current.digest),
-                other => Err(other.map(|plan| plan.identities)),
+                Ok(current) if current.work.identities[0].path != item.path => Ok(current.digest),
+                other => Err(other.map(|plan| plan.work.identities)),
             },
         )
         .await;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use zookeeper_client::Client;
 use zooscope_protocol::action::{
     Confirmation, Effect, EffectCode, ExcludedZnode, Warning, WarningCode,
 };
@@ -20,7 +21,7 @@ use zooscope_protocol::{Action, Outcome};
 use crate::console::CLUSTER;
 use crate::peers::with_options;
 use crate::two_clusters::OTHER_CLUSTER;
-use crate::{ApiClient, confirmation, eventually};
+use crate::{ApiClient, confirmation, eventually, zookeeper};
 
 /// Enough for the million znodes of `make soak`.
 const LARGE_TREE_TIMEOUT: Duration = Duration::from_secs(1_200);
@@ -207,5 +208,41 @@ impl ApiClient {
         self.request("POST", &format!("/clusters/{CLUSTER}/{route}"))
             .headers(self.site_headers())
             .timeout(LARGE_TREE_TIMEOUT)
+    }
+}
+
+/// Writes a znode and a new child, and copies their parent at once, as a script would. Each copy must have both writes.
+pub async fn assert_copies_see_writes(console: &ApiClient, client: &Client, rounds: u32) {
+    zookeeper::put(client, "/script/from/value", b"").await;
+
+    for round in 0..rounds {
+        let child = format!("/script/from/{round}");
+        for data in ["old".to_owned(), round.to_string()] {
+            let written = client.set_data("/script/from/value", data.as_bytes(), None);
+            written.await.expect("the znode exists");
+        }
+        zookeeper::put(client, &format!("{child}/config"), b"new").await;
+
+        let to = format!("/script/to/{round}");
+        console
+            .perform(&transfer("copy", "/script/from", &to, json!({})))
+            .await;
+
+        client.sync("/").await.expect("a reply");
+        for (name, expected) in [
+            ("value".to_owned(), round.to_string()),
+            (format!("{round}/config"), "new".to_owned()),
+        ] {
+            let copy = client.get_data(&format!("{to}/{name}")).await;
+            assert_eq!(
+                copy.map(|(data, _)| data).ok(),
+                Some(expected.into_bytes()),
+                "{to}/{name}"
+            );
+        }
+
+        for path in [format!("{child}/config"), child] {
+            client.delete(&path, None).await.expect("the znode exists");
+        }
     }
 }

@@ -68,6 +68,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/may",
     "/api/v1/clusters/{cluster}/plans",
     "/api/v1/clusters/{cluster}/plans/{id}",
+    "/api/v1/clusters/{cluster}/plans/{id}/changes",
+    "/api/v1/clusters/{cluster}/plans/{id}/change",
     "/api/v1/recipes",
     "/api/v1/audit",
     "/api/v1/audit/export",

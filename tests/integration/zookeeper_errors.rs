@@ -69,16 +69,8 @@ async fn assert_releases_without_marker(console: &Console, client: &Client, path
         .iter()
         .find(|entry| entry.audit_id == result.audit_id && entry.outcome.is_some());
 
-    assert!(
-        outcome
-            .unwrap()
-            .detail
-            .as_ref()
-            .unwrap()
-            .to_string()
-            .contains("likely"),
-        "{outcome:?}"
-    );
+    // ZooKeeper has confirmed the transaction, so there is no doubt to report.
+    assert_eq!(outcome.unwrap().detail, None);
 }
 
 #[tokio::test]

@@ -153,6 +153,12 @@ async fn past_matches_clients_even_after_crash() {
         "the last known state"
     );
 
+    for (at, is_in_gap) in [(missed.at, true), (moments[9].at, false)] {
+        let url = format!("/clusters/test/problems?at={}", at.0);
+        let problems: serde_json::Value = fixture.console.get_json(&url).await;
+        assert_eq!(problems["incomplete"], is_in_gap, "{problems}");
+    }
+
     moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     for Moment { at, sessions } in &moments {
         assert_eq!(

@@ -78,7 +78,8 @@ async fn item_of_disconnected_consumer_is_returned() {
     .await;
 
     assert!(
-        plan.guards
+        plan.work
+            .guards
             .iter()
             .any(|clause| clause.code() == GuardCode::OwnerGone)
     );

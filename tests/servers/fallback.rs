@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use harness::lock_fixture::LockFixture;
+use harness::operation::assert_copies_see_writes;
 use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options};
 use harness::{Console, Fixture, TIMEOUT, eventually, private};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -54,6 +55,7 @@ async fn assert_works_with_actions(options: Options, cause: FallbackCause) {
     let base = Fixture::start_with(options, "").await;
     let client = private::client(&base.zookeeper.connect()).await;
     assert_mirror_follows(&base.console, &client, cause).await;
+    assert_copies_see_writes(&base.console, &client, 10).await;
 
     let fixture = LockFixture {
         peer: base.kazoo().await,

@@ -164,6 +164,50 @@ async fn one_address_is_enough() {
 }
 
 #[tokio::test]
+async fn address_that_a_client_wrote_is_not_contacted() {
+    let skip_acl = Options {
+        java: vec!["-Dzookeeper.skipACL=yes".to_owned()],
+        ..zookeeper::options()
+    };
+    let members = b"server.7=127.0.0.7:1:2:participant;127.0.0.7:3\nversion=1";
+
+    for options in [zookeeper::version("3.4.14"), skip_acl] {
+        let server = zookeeper::start(options).await;
+        let client = zookeeper::client(&server.connect()).await;
+        zookeeper::put(&client, "/zookeeper/config", members).await;
+
+        let console = start_console(&server.connect(), "").await;
+        wait_for_sources(&console, &[(server.connect(), true)]).await;
+    }
+}
+
+#[tokio::test]
+async fn learning_of_addresses_can_be_switched_off() {
+    let ensemble = Ensemble::start(Ensemble::options()).await;
+    let first = ensemble.servers[0].connect();
+    let console = start_console(&first, "learn_addresses = false").await;
+
+    let url = format!("/clusters/{CLUSTER}/sources");
+    let is_complete = |sources: &Vec<SessionSource>| {
+        sources.len() == 3
+            && sources
+                .iter()
+                .any(|source| source.by != SourceKind::Nothing)
+    };
+    for source in console.wait_for_json(&url, is_complete).await {
+        let is_pending = source
+            .problem
+            .as_ref()
+            .is_some_and(|problem| problem.contains("yet"));
+        assert_eq!(
+            source.by != SourceKind::Nothing || is_pending,
+            source.server == first,
+            "{source:?}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn unreached_server_is_named_and_not_judged() {
     let ensemble = Ensemble::start(Ensemble::options()).await;
     let [first, second, third] = [0, 1, 2].map(|index| ensemble.servers[index].connect());

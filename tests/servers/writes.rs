@@ -1,6 +1,7 @@
 //! Actions on ensembles with a read-only member, and on old servers.
 
 use harness::ensemble::{Ensemble, Topology};
+use harness::operation::assert_copies_see_writes;
 use harness::queue_fixture::{dead_letter_action, requeue_action};
 use harness::zookeeper::{self, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, SESSION_TIMEOUT};
 use harness::{Console, TIMEOUT, eventually};
@@ -25,6 +26,16 @@ async fn refusal(console: &Console, action: &Action) -> Refusal {
         .unwrap()
         .refusal
         .expect("the action is refused")
+}
+
+#[tokio::test]
+async fn copy_sees_writes_that_another_member_confirmed() {
+    let ensemble = Ensemble::start(Ensemble::options()).await;
+    let [first, second] = ensemble.followers().await;
+    let console = Console::start_live(&ensemble.servers[first].connect()).await;
+    let client = zookeeper::client(&ensemble.servers[second].connect()).await;
+
+    assert_copies_see_writes(&console, &client, 200).await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use zooscope_model::{EqualZnodes, Record, Subtree, Tree, compare_trees};
 use zooscope_protocol::compare::DifferenceKind::{self, Data, OnlyInSource, OnlyInTarget, Unknown};
-use zooscope_protocol::{Stat, ZnodePath};
+use zooscope_protocol::{Stat, ZnodePath, Zxid};
 
 type Listed = Vec<(String, Option<DifferenceKind>)>;
 
@@ -80,6 +80,16 @@ fn unreadable_and_ephemeral_znodes_are_no_difference() {
         compare((&source, "/"), (&target, "/b")),
         (expected.into(), 1)
     );
+}
+
+#[test]
+fn znode_of_a_client_is_compared_even_if_its_name_is_zookeeper() {
+    let mut of_client = record(Some(b"zk1:2181"));
+    of_client.stat.czxid = Zxid(7);
+    let chroot = tree([("/zookeeper", of_client)]);
+
+    let (listed, _) = compare((&chroot, "/"), (&tree([]), "/"));
+    assert_eq!(listed, [("/zookeeper".to_owned(), Some(OnlyInSource))]);
 }
 
 fn any_tree() -> impl Strategy<Value = Tree> {
