@@ -89,14 +89,14 @@ pub(crate) fn plan_details(plan: &Plan) -> impl IntoView + use<> {
 
 /// The data that the plan changes, and the znodes of a subtree that it deletes.
 pub(crate) fn plan_changes(plan: &Plan) -> AnyView {
-    let data = plan.preview.as_ref().map(|preview| {
+    let data = plan.work.preview.as_ref().map(|preview| {
         let change = data_change(preview.before.as_ref(), preview.after.as_ref());
         dialog_section("Data", change)
     });
 
-    let znodes = matches!(plan.action, Action::DeleteTree(_)).then(|| {
+    let znodes = matches!(plan.work.action, Action::DeleteTree(_)).then(|| {
         // The steps delete children first.
-        let steps = plan.steps.iter().rev();
+        let steps = plan.work.steps.iter().rev();
         let deleted = steps.filter_map(|step| match step {
             Step::Delete { path, .. } if path.is_within(&plan.scope) => Some(path.clone()),
             _ => None,
@@ -129,9 +129,9 @@ pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
         let (verb, rest) = text::step(step);
         view! { <li><span class="verb">{verb}</span> <span class="mono">{rest}</span></li> }
     };
-    let steps = view! { <ol class="steps">{plan.steps.iter().map(step).collect_view()}</ol> };
-    let guards = (!plan.guards.is_empty())
-        .then(|| dialog_section("Final checks", sentences(&plan.guards, "guards")));
+    let steps = view! { <ol class="steps">{plan.work.steps.iter().map(step).collect_view()}</ol> };
+    let guards = (!plan.work.guards.is_empty())
+        .then(|| dialog_section("Final checks", sentences(&plan.work.guards, "guards")));
     view! { {dialog_section("Steps", steps)} {guards} }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn matching_approval(
 
     let own_requests = Memo::new(move |_| {
         let stage = stage.read();
-        let digest = stage.plan().map(|body| body.plan.digest());
+        let digest = stage.plan().map(|body| body.plan.digest.as_str());
 
         operations.matching(&|operation| {
             operation.is_request()

@@ -239,7 +239,7 @@ pub(super) fn details(
     let count = move || {
         plan.read()
             .as_ref()
-            .map(|plan| text::plan_size(plan.steps.len(), plan.guards.len()))
+            .map(|plan| text::plan_size(plan.work.steps.len(), plan.work.guards.len()))
     };
 
     let state = move || {
