@@ -265,7 +265,7 @@ async fn invalid_bodies_are_refused_with_codes() {
             RefusalCode::Changed,
         ),
         (vec![b'['; 1_000_000], 400, RefusalCode::BadBody),
-        (vec![b'a'; 5 * 1024 * 1024], 413, RefusalCode::TooLarge),
+        (vec![b'a'; 25 * 1024 * 1024], 413, RefusalCode::TooLarge),
     ] {
         let reply = send(body.clone(), "application/json").await;
         let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
@@ -419,7 +419,7 @@ const NUMBER_PARAMETERS: [(&str, &str, u64); 19] = [
     ("/clusters/test/queues?", "limit", 10_000),
     ("/clusters/test/queues/items?path=/&", "limit", 10_000),
     ("/clusters/test/children?path=/&", "limit", 10_000),
-    ("/clusters/test/node?path=/&", "bytes", 1_048_576),
+    ("/clusters/test/node?path=/&", "bytes", 16_777_216),
     ("/clusters/test/search?q=x&", "limit", 10_000),
     ("/clusters/test/sessions?", "limit", 10_000),
     ("/clusters/test/findings?", "limit", 10_000),

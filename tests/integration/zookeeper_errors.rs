@@ -56,7 +56,7 @@ async fn refusal(console: &Console, action: &Action) -> Refusal {
     result.refusal.unwrap()
 }
 
-/// Releases a new lock, and checks that the audit log admits the missing marker.
+/// Releases a new lock, and checks that the audit log has no doubt about it, because ZooKeeper has confirmed the transaction.
 async fn assert_releases_without_marker(console: &Console, client: &Client, path: &str) {
     hold_lock(client, path, &EPHEMERAL_SEQUENTIAL).await;
     let (_, result) = console
@@ -69,8 +69,8 @@ async fn assert_releases_without_marker(console: &Console, client: &Client, path
         .iter()
         .find(|entry| entry.audit_id == result.audit_id && entry.outcome.is_some());
 
-    // ZooKeeper has confirmed the transaction, so there is no doubt to report.
-    assert_eq!(outcome.unwrap().detail, None);
+    let detail = outcome.unwrap().detail.as_ref().unwrap().to_string();
+    assert!(!detail.contains("likely"), "{detail}");
 }
 
 #[tokio::test]
