@@ -85,6 +85,8 @@ impl Browser {
             .ends_with("headless-shell")
         {
             capabilities.insert("browserName".to_owned(), json!("chrome-headless-shell"));
+            // Otherwise it rounds the width of each letter to whole pixels, unlike the browser.
+            arguments.push("--font-render-hinting=none".to_owned());
         } else {
             arguments.push("--headless=new".to_owned());
         }

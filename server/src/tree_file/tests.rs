@@ -103,7 +103,9 @@ fn invalid_znode_is_refused_with_its_line() {
         (third("children_created", json!(u32::MAX)), InvalidCounter),
         (
             third("text", json!("x".repeat(24 << 20))),
-            ZnodeTooLarge { max_bytes: 24 << 20 },
+            ZnodeTooLarge {
+                max_bytes: 24 << 20,
+            },
         ),
     ] {
         let ephemeral = with(znode("/a/b"), "session", json!("0x0000000000000001"));
@@ -164,7 +166,9 @@ fn file_cut_at_any_byte_is_refused() {
 
 #[test]
 fn endless_input_is_refused_early() {
-    let too_large = FileDefect::ZnodeTooLarge { max_bytes: 24 << 20 };
+    let too_large = FileDefect::ZnodeTooLarge {
+        max_bytes: 24 << 20,
+    };
 
     for start in [r#"{"format":""#, r#"[{"h":{"data":""#] {
         let endless = start.as_bytes().chain(std::io::repeat(b'A'));
