@@ -608,12 +608,16 @@ impl VisibleCluster {
         };
 
         // Incidents outlive the recording, and an outage is a gap in it.
-        let revision = match self.gap_at(at) {
-            Some(_) => None,
-            None => self.revision_at(Some(at)).await.ok(),
-        };
+        let revision = self.revision_at(Some(at)).await.ok();
+        let is_recorded = revision.is_some() && self.gap_at(at).is_none();
+
         let causes = revision.map(|revision| revision.get(&CausesQuery));
-        Problems::past(causes, self.incidents(), at)
+        Problems::past(
+            causes.unwrap_or_default(),
+            is_recorded,
+            self.incidents(),
+            at,
+        )
     }
 
     /// The incidents, the newest first.

@@ -154,7 +154,7 @@ async fn past_matches_clients_even_after_crash() {
     );
 
     for (at, is_in_gap) in [(missed.at, true), (moments[9].at, false)] {
-        let url = format!("/clusters/test/problems?at={}", at.0);
+        let url = format!("/clusters/test/problems?at={at}");
         let problems: serde_json::Value = fixture.console.get_json(&url).await;
         assert_eq!(problems["incomplete"], is_in_gap, "{problems}");
     }

@@ -56,15 +56,16 @@ impl Problems {
         }
     }
 
-    /// `causes` is `None` if the moment was not recorded. `records` are those of the present, the newest first.
+    /// Unless the moment `is_recorded`, the causes are the last known ones, if any. `records` are those of the present, the newest first.
     pub fn past(
-        causes: Option<Vec<Cause>>,
+        causes: Vec<Cause>,
+        is_recorded: bool,
         records: Vec<Arc<IncidentRecord>>,
         at: Timestamp,
     ) -> Self {
         Self {
-            is_complete: causes.is_some(),
-            causes: causes.unwrap_or_default(),
+            is_complete: is_recorded,
+            causes,
             records: records_at(records, at),
             moment: Moment {
                 time: at,
@@ -397,7 +398,7 @@ mod tests {
             record(1, "/before", 10, Some(15)),
         ];
 
-        let problems = Problems::past(Some(Vec::new()), records, Timestamp(22));
+        let problems = Problems::past(Vec::new(), true, records, Timestamp(22));
         let rows = problems.list(&ProblemFilter::first(10)).items;
         assert_eq!(
             summary(&rows),
