@@ -173,7 +173,7 @@ async fn address_that_a_client_wrote_is_not_contacted() {
 
     for options in [zookeeper::version("3.4.14"), skip_acl] {
         let server = zookeeper::start(options).await;
-        let client = zookeeper::client(&server.connect()).await;
+        let client = harness::private::client(&server.connect()).await;
         zookeeper::put(&client, "/zookeeper/config", members).await;
 
         let console = start_console(&server.connect(), "").await;

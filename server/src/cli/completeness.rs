@@ -32,7 +32,7 @@ impl Omissions {
             match effect.fact() {
                 Some(Effect::EphemeralsStay { count }) => omissions.ephemerals += u64::from(*count),
                 Some(Effect::LockMembersStay { count, .. }) => {
-                    omissions.lock_members += u64::from(*count)
+                    omissions.lock_members += u64::from(*count);
                 }
                 _ => {}
             }

@@ -109,7 +109,7 @@ pub fn read(
         }
         [Some(b'['), ..] => zoonavigator::read(text, &mut builder)?,
         [Some(b'#' | b'/'), ..] | [Some(b'-'), Some(b'/'), _] => {
-            flat::read_zkui(text, &mut builder)?
+            flat::read_zkui(text, &mut builder)?;
         }
         _ => return Err(ReadError::from(FileDefect::UnknownFormat).at(1)),
     }
