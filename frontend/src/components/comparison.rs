@@ -31,7 +31,7 @@ pub(crate) fn comparison_totals(comparison: &Comparison) -> AnyView {
     let if_any = |name, count| (count > 0).then(|| total(name, count));
 
     view! {
-        <div data-testid="comparison">
+        <div class="comparison-totals" data-testid="comparison">
             <dl class="figures">
                 {total("Only in source", counts.only_in_source)}
                 {total("Different", counts.different)}
