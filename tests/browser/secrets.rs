@@ -179,9 +179,9 @@ async fn browser_keeps_no_secrets() {
     );
 
     // The back button shows nothing either. The old form is removed, so that only the next page can match.
-    browser
-        .script("document.querySelector('form').remove(); history.back()")
-        .await;
+    // Signing out reloads the page, so the form may be missing for a moment.
+    let go_back = "const form = document.querySelector('form'); if (form) { form.remove(); history.back(); } return !!form";
+    browser.wait_for_script(go_back, Value::Bool(true)).await;
     browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "gone back").await;
     assert_traffic_was_recorded(&events);

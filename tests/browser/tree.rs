@@ -106,6 +106,11 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
         &[&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat(),
     )
     .await;
+
+    // Until the row has its children, a click on its arrow selects it.
+    browser
+        .wait_for_text(&row_selector("tree", "/workers"), "2 znodes")
+        .await;
     toggle(browser, "/workers").await;
     toggle(browser, "/workers/jobs").await;
     browser.click_selector(&row_selector("tree", item)).await;
