@@ -146,7 +146,7 @@ pub struct Batches {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
-    /// With the first hundred differences. `None` for a reader who may see less than the owner of the plan.
+    /// Lists the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
     pub comparison: Option<Comparison>,
 }
 
