@@ -130,4 +130,4 @@ sbom:
 	sed 's|file://$(CURDIR)|file://.|g' server/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/server.json
 	$(SBOM) --manifest-path frontend/Cargo.toml --target wasm32-unknown-unknown
 	sed 's|file://$(CURDIR)|file://.|g' frontend/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/site.json
-	rm -f server/part.sbom.json server/*/part.sbom.json frontend/part.sbom.json frontend/*/part.sbom.json tests/part.sbom.json
+	rm -f server/part.sbom.json server/crates/*/part.sbom.json frontend/part.sbom.json frontend/*/part.sbom.json tests/part.sbom.json

@@ -36,7 +36,7 @@ struct RecordedZnode {
 
 /// Each recording is below a znode with the name of its file. The ancestors that it lacks get null data.
 fn recorded_trees() -> ExactTree {
-    let fixtures = package_file("../server/model/tests/fixtures");
+    let fixtures = package_file("../server/crates/model/tests/fixtures");
     let files = ["trees", "not-locks"]
         .into_iter()
         .flat_map(|folder| std::fs::read_dir(fixtures.join(folder)).unwrap());

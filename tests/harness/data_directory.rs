@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// An unpacked archive of `server/replay/tests/fixtures`. It is removed on drop.
+/// An unpacked archive of `server/crates/replay/tests/fixtures`. It is removed on drop.
 #[derive(Debug)]
 pub struct DataDirectory {
     folder: tempfile::TempDir,
@@ -13,8 +13,9 @@ pub struct DataDirectory {
 /// Unpacks a fixture, such as `incident-3.8`.
 pub fn data_directory(name: &str) -> DataDirectory {
     let folder = tempfile::tempdir().expect("a directory");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("../server/replay/tests/fixtures/{name}.tar.gz"));
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!(
+        "../server/crates/replay/tests/fixtures/{name}.tar.gz"
+    ));
 
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf"]).arg(archive);

@@ -1,0 +1,133 @@
+//! The parts of declarations that describe no layout: notes, runbooks, `actions = false`, and the kind of a detected lock.
+//!
+//! Only the kind is stored in the catalogue. The others are looked up by path, so they also apply to idle locks and to plain znodes.
+
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::protection::Protection;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::{Declaration, LockKind, TeamNote, ZnodePath};
+
+use super::{DeclarationError, Declarations, DeclaredRecipe};
+
+const MAX_NOTE_CHARS: usize = 1_000;
+const MAX_RUNBOOK_BYTES: usize = 500;
+
+pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError> {
+    let Declaration {
+        kind,
+        note,
+        runbook,
+        ..
+    } = declaration;
+
+    let is_layout = declaration.members.is_some();
+    let is_mark = matches!(kind, Some(DeclaredKind::Mutex | DeclaredKind::Election));
+    let describes_members = declaration.persistent
+        || declaration.unique_names
+        || declaration.identity != IdentityDecoder::default();
+    let has_effect = is_mark || !declaration.actions || note.is_some() || runbook.is_some();
+
+    let problems = [
+        (
+            is_layout && kind.is_none(),
+            "kind",
+            "required with `members`: the kind of lock or queue, for example `mutex`",
+        ),
+        (
+            !is_layout && (describes_members || kind.is_some() && !is_mark),
+            "members",
+            "required to describe a layout; without it, the kind can only be `mutex` or `election`, and `persistent`, \
+             `identity` and `unique_names` do not apply",
+        ),
+        (
+            !is_layout && !has_effect,
+            "members",
+            "the recipe has no effect; add `members`, `kind`, `note`, `runbook` or `actions = false`",
+        ),
+        (
+            note.as_deref().is_some_and(|note| !is_note(note)),
+            "note",
+            "use one line of 1 to 1000 characters",
+        ),
+        (
+            runbook.as_deref().is_some_and(|url| !is_web_url(url)),
+            "runbook",
+            "use a URL of at most 500 characters that begins with http:// or https://; percent-encode spaces and other special characters",
+        ),
+    ];
+
+    match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
+        Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
+        None => Ok(()),
+    }
+}
+
+fn is_note(text: &str) -> bool {
+    !text.trim().is_empty()
+        && text.chars().count() <= MAX_NOTE_CHARS
+        && !text.chars().any(char::is_control)
+}
+
+/// The URL becomes a link in the site, in Slack and in Markdown, so it must neither run a script nor end the link.
+fn is_web_url(url: &str) -> bool {
+    let rest = url
+        .strip_prefix("https://")
+        .or_else(|| url.strip_prefix("http://"));
+    let has_host =
+        rest.is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '['));
+    let is_safe = |c: char| c.is_ascii_graphic() && !"<>|\"`\\".contains(c);
+
+    has_host && url.len() <= MAX_RUNBOOK_BYTES && url.chars().all(is_safe)
+}
+
+impl DeclaredRecipe {
+    /// Whether its note and its `actions` apply: at and below its path, and to the dead letters there.
+    pub(crate) fn covers(&self, path: &ZnodePath) -> bool {
+        self.path.covers_tree_of(path)
+    }
+}
+
+impl Declarations {
+    /// The notes for any of these znodes, each once, in the order of the declarations.
+    pub fn notes<'a>(&self, paths: impl IntoIterator<Item = &'a ZnodePath>) -> Vec<TeamNote> {
+        let paths: Vec<&ZnodePath> = paths.into_iter().collect();
+
+        let mut notes = Vec::new();
+        for declared in &self.0 {
+            if let Some(note) = declared.declaration.team_note()
+                && !notes.contains(&note)
+                && paths.iter().any(|path| declared.covers(path))
+            {
+                notes.push(note);
+            }
+        }
+
+        notes
+    }
+
+    /// Set if any declaration switches actions off for a znode.
+    pub(crate) fn actions_off(&self, path: &ZnodePath) -> Option<Protection> {
+        let mut all = self.0.iter();
+        let declared =
+            all.find(|declared| !declared.declaration.actions && declared.covers(path))?;
+        let note = declared.declaration.team_note();
+
+        Some(Protection::ActionsOff {
+            path: path.into(),
+            recipe: Verbatim::new(&declared.declaration.name),
+            note: note.map(|note| Verbatim::new(note.to_string())),
+        })
+    }
+
+    /// The kind with which the first annotation marks the lock at exactly this path.
+    pub(crate) fn marked_kind(&self, lock: &ZnodePath) -> Option<LockKind> {
+        let annotations = self.0.iter().filter(|declared| !declared.is_layout());
+        let mut matching = annotations.filter(|declared| declared.path.matches(lock));
+
+        matching.find_map(|declared| match declared.declaration.kind? {
+            DeclaredKind::Election => Some(LockKind::Election),
+            DeclaredKind::Mutex => Some(LockKind::Mutex),
+            _ => None,
+        })
+    }
+}

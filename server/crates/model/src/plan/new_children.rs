@@ -1,0 +1,83 @@
+//! The risks of creating saved or copied znodes in a directory that exists.
+
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::protection::Protection;
+use zooscope_protocol::{Confidence, QueueKind, Refusal, ZnodePath};
+
+use super::items::queue_with_items;
+use super::protection::{LockOrQueue, enclosing_lock, other_system};
+use crate::state::ClusterState;
+
+/// The use of a directory, as far as it matters for new children.
+#[derive(Debug, Clone, Default)]
+pub struct NewChildren {
+    /// Set if the directory belongs to another system.
+    pub protection: Option<Warning>,
+    /// Set if it only looks like a queue.
+    pub likely_queue: Option<Warning>,
+    /// Whether consumers take its children.
+    pub is_consumed: bool,
+    /// Where consumers claim them.
+    claims: Option<ZnodePath>,
+    lock: Option<ZnodePath>,
+    is_lock_in_use: bool,
+}
+
+/// Takes a few lookups. A directory that `state` lacks has no risks.
+pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren {
+    let lock = enclosing_lock(state, directory);
+    let recipe = lock.as_ref().and_then(|lock| LockOrQueue::at(state, lock));
+
+    let mut children = NewChildren {
+        protection: other_system(state, directory),
+        is_lock_in_use: recipe.is_some_and(LockOrQueue::is_in_use),
+        lock,
+        ..NewChildren::default()
+    };
+
+    if let Some((path, queue)) = queue_with_items(state, directory) {
+        let protection = Protection::LikelyQueue { queue: path.into() };
+        let is_likely = queue.recipe.confidence == Confidence::Likely;
+
+        children.likely_queue = is_likely.then_some(Warning::Protection { protection });
+        children.is_consumed = queue.kind != QueueKind::DeadLetter;
+        children.claims = queue.claims.clone();
+    }
+
+    children
+}
+
+/// The znode with which a consumer claims an item. `None` for other znodes, and if claims have other names than their items.
+pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
+    let (_, queue) = queue_with_items(state, &item.parent()?)?;
+    let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
+
+    let claims = queue.claims.as_ref().filter(|_| has_same_names)?;
+    claims.child(item.name()).ok()
+}
+
+impl NewChildren {
+    /// Returns the znode with which a consumer would claim a child of this name.
+    ///
+    /// # Errors
+    /// In a lock, if it is in use or the name ends with a sequence number.
+    pub fn check(&self, name: &str) -> Result<Option<ZnodePath>, Refusal> {
+        let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
+        if let Some(lock) = &self.lock
+            && (self.is_lock_in_use || digits >= 10)
+        {
+            return Err(TreeRefusal::WouldJoinLock { lock: lock.into() }.into());
+        }
+
+        Ok(self
+            .claims
+            .as_ref()
+            .and_then(|claims| claims.child(name).ok()))
+    }
+
+    /// Whether its counter may be raised although it gets no children.
+    pub fn is_idle(&self) -> bool {
+        !self.is_lock_in_use && self.protection.is_none()
+    }
+}
