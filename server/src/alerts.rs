@@ -16,10 +16,10 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener};
+use zooscope_host::error_chain;
+use zooscope_host::secret::Secret;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
-use zooscope_system::error_chain;
-use zooscope_system::secret::Secret;
 
 use crate::access::Authorizer;
 use crate::http_client;

@@ -12,6 +12,8 @@ use zooscope_cluster::{
     ChangeReceiver, ChangesQuery, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
     Problems, Reread,
 };
+use zooscope_host::error_chain;
+use zooscope_host::secret::Secret;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::ExpectedZnode;
@@ -30,8 +32,6 @@ use zooscope_protocol::view::{IsLockQuery, Journal, MemberQuery, NodeQuery, Stat
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
-use zooscope_system::error_chain;
-use zooscope_system::secret::Secret;
 
 use self::files::PinnedMoment;
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};

@@ -21,6 +21,9 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
+use zooscope_host::error_chain;
+use zooscope_host::retention::RetentionClock;
+use zooscope_host::storage::FileError;
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::api::{
@@ -30,9 +33,6 @@ use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Client, Statement, Verbatim};
 use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
-use zooscope_system::error_chain;
-use zooscope_system::retention::RetentionClock;
-use zooscope_system::storage::FileError;
 
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};

@@ -22,10 +22,10 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope::config;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
-use zooscope_system::error_chain;
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags, hide_direct_flags};

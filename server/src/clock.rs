@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, Local};
+use zooscope_host::clock::Clock;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::moment::{self, ParseMomentError};
-use zooscope_system::clock::Clock;
 
-pub use zooscope_system::clock::ticks;
+pub use zooscope_host::clock::ticks;
 
 #[expect(
     clippy::disallowed_methods,

@@ -21,9 +21,9 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::FalseyValueParser;
 use serde::Deserialize;
+use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::{Declaration, PathPattern};
-use zooscope_system::secret::{Secret, read_private_file, sha256_hex};
 
 use self::sources::Sources;
 use crate::access::policy::Policy;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zooscope_system::error_chain;
+use zooscope_host::error_chain;
 
 pub fn new() -> Result<reqwest::Client, String> {
     // reqwest uses the default crypto provider of the process. An error means that it is already installed.

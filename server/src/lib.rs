@@ -33,10 +33,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
+use zooscope_host::clock::Clock;
+use zooscope_host::retention::RetentionClock;
+use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
-use zooscope_system::clock::Clock;
-use zooscope_system::retention::RetentionClock;
-use zooscope_system::storage;
 
 use crate::access::authenticator::Cookies;
 use crate::access::freeze::FreezeSwitch;

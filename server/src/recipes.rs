@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_cluster::Mirror;
+use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
-use zooscope_system::storage::{FileError, write_atomic};
 
 use crate::config::recipe::{from_toml, to_toml};
 

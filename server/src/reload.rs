@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use zooscope_host::error_chain;
 use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_system::error_chain;
 
 use crate::actions::Actions;
 use crate::app::App;

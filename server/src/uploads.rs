@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::compare::Upload;
-use zooscope_system::secret::{random_id, sha256};
 
 use crate::tree_file::{self, TreeFile};
 

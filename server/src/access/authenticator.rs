@@ -12,12 +12,12 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
+use zooscope_host::error_chain;
+use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
+use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_system::error_chain;
-use zooscope_system::secret::{Secret, random_id, sha256, sha256_hex};
-use zooscope_system::storage::write_atomic_unsynced;
 
 use super::oidc::Provider;
 use super::password::{MAX_PASSWORD_BYTES, Verifier};

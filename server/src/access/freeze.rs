@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use zooscope_host::error_chain;
+use zooscope_host::storage::{FileError, private_file, write_atomic};
 use zooscope_protocol::Timestamp;
-use zooscope_system::error_chain;
-use zooscope_system::storage::{FileError, private_file, write_atomic};
 
 use crate::clock;
 

@@ -22,9 +22,9 @@ use openidconnect::{
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use zooscope_host::error_chain;
+use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::auth::AuthMode;
-use zooscope_system::error_chain;
-use zooscope_system::secret::{random_id, sha256};
 
 use super::Principal;
 use super::settings::{Oidc, Roles};

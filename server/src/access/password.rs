@@ -148,7 +148,7 @@ impl Verifier {
             (memory.max(phc.memory), passes.max(phc.passes))
         });
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let dummy_hash = Phc::hash_with(&zooscope_system::secret::random_id(), memory, passes)?;
+        let dummy_hash = Phc::hash_with(&zooscope_host::secret::random_id(), memory, passes)?;
 
         Ok(Self {
             running: Arc::new(Semaphore::new(cores)),

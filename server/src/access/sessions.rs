@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use zooscope_host::secret::{random_id, sha256};
+use zooscope_host::storage::{FileError, sync_folder, write_atomic_unsynced};
 use zooscope_protocol::api::SignInSession;
 use zooscope_protocol::{AuthMode, Role, Timestamp};
-use zooscope_system::secret::{random_id, sha256};
-use zooscope_system::storage::{FileError, sync_folder, write_atomic_unsynced};
 
 use super::{Principal, SessionKey};
 use crate::clock;

@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use ipnet::IpNet;
+use zooscope_host::secret::Secret;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_system::secret::Secret;
 
 use super::password::Phc;
 

@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use zooscope_system::error_chain;
-use zooscope_system::secret::{random_id, sha256};
-use zooscope_system::storage::write_atomic_unsynced;
+use zooscope_host::error_chain;
+use zooscope_host::secret::{random_id, sha256};
+use zooscope_host::storage::write_atomic_unsynced;
 
 use super::settings::client_network;
 use crate::clock;

@@ -5,11 +5,11 @@ use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use sha1::{Digest as _, Sha1};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
+use zooscope_host::error_chain;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
-use zooscope_system::error_chain;
 
 use super::ActionContext;
 use super::failpoint::reach;

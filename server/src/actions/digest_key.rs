@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use zooscope_system::error_chain;
-use zooscope_system::secret::{Secret, random_id};
-use zooscope_system::storage::write_atomic;
+use zooscope_host::error_chain;
+use zooscope_host::secret::{Secret, random_id};
+use zooscope_host::storage::write_atomic;
 
 use super::ActionContext;
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
+use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
@@ -14,7 +15,6 @@ use zooscope_protocol::api::{
     AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
 };
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
-use zooscope_system::error_chain;
 
 use super::ActionContext;
 use super::acl::{AclChange, replace_acls, resolve_acls};

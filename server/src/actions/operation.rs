@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use zooscope_host::secret::random_id;
 use zooscope_protocol::action::{Confirmation, WarningCode};
 use zooscope_protocol::api::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
-use zooscope_system::secret::random_id;
 
 use super::job::{BulkJob, JobResults};
 use super::state::State;

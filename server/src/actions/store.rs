@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::{Outcome, Refusal};
-use zooscope_system::secret::random_id;
 
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
 use super::state::{Event, Report, Request, State, transition};

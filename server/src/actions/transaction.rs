@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use zooscope_cluster::zookeeper::{Error, Reaction, RequestLimit, SessionHandle, Write};
+use zooscope_host::error_chain;
+use zooscope_host::secret::sha256_hex;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
 use zooscope_protocol::api::{AuditDetail, AuditEntry};
@@ -11,8 +13,6 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
-use zooscope_system::error_chain;
-use zooscope_system::secret::sha256_hex;
 
 use super::acl::is_complete;
 use super::tree::Payloads;

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
+use zooscope_host::error_chain;
+use zooscope_host::secret::sha256;
+use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
-use zooscope_system::error_chain;
-use zooscope_system::secret::sha256;
-use zooscope_system::storage::write_atomic_unsynced;
 
 use super::Receiver;
 use super::message::Alert;

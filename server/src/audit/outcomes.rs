@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
+use zooscope_host::error_chain;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditOutcome};
 use zooscope_protocol::fact::Statement;
-use zooscope_system::error_chain;
 
 use super::snapshot::load_snapshots;
 use super::store::Store;

@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
-use zooscope_protocol::api::AuditEntry;
-use zooscope_system::error_chain;
-use zooscope_system::storage::{
+use zooscope_host::error_chain;
+use zooscope_host::storage::{
     FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
 };
+use zooscope_protocol::api::AuditEntry;
 
 use super::AuditError;
 use super::entry::{entry_from_row, insert_entry, last_entry};

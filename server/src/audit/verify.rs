@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
-use zooscope_system::storage::open_read_only;
+use zooscope_host::storage::open_read_only;
 
 use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
 use super::snapshot::snapshots_hash;

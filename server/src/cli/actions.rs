@@ -5,13 +5,13 @@ use std::io::IsTerminal as _;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Value, json};
+use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
-use zooscope_system::secret::random_id;
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};

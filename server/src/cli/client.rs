@@ -19,12 +19,12 @@ use tower::ServiceExt as _;
 use zooscope::clock;
 use zooscope::config::{self, Config};
 use zooscope_cluster::Files;
+use zooscope_host::secret::Secret;
 use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
 };
 use zooscope_protocol::files::FilesInfo;
 use zooscope_protocol::{ClusterStatus, Timestamp, View};
-use zooscope_system::secret::Secret;
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};

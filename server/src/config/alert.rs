@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use axum::http::Uri;
 use serde::Deserialize;
+use zooscope_host::secret::Secret;
 use zooscope_protocol::{PathPattern, Role, Severity};
-use zooscope_system::secret::Secret;
 
 use super::{Error, invalid, parse_pattern, read_secret};
 use crate::alerts::{Format, Receiver};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::Deserialize;
+use zooscope_host::secret::read_private_file;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_system::secret::read_private_file;
 
 use super::sources::without_value;
 use super::{Error, invalid, is_loopback, parse_duration, read_secret};

@@ -11,9 +11,9 @@ use zooscope_cluster::zookeeper::{
     ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles,
 };
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
+use zooscope_host::secret::Secret;
 use zooscope_model::Declarations;
 use zooscope_protocol::{Colour, Environment};
-use zooscope_system::secret::Secret;
 
 use super::limits::check_range;
 use super::{Config, Error, invalid, is_loopback, read_secret};

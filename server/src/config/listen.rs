@@ -8,8 +8,8 @@ use std::time::Duration;
 use ipnet::IpNet;
 use serde::Deserialize;
 use tokio_rustls::rustls::ServerConfig;
+use zooscope_host::secret::{read_certificates, read_private_key};
 use zooscope_protocol::auth::AuthMode;
-use zooscope_system::secret::{read_certificates, read_private_key};
 
 use super::auth::parse_networks;
 use super::{Error, File, invalid};

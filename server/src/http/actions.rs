@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use axum::Json;
 use axum::extract::State;
 use strum::IntoEnumIterator as _;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::{
     AuditDetail, AuditKind, FreezeBody, PermissionBody, PermissionsBody, UserBody,
 };
 use zooscope_protocol::fact::Verbatim;
-use zooscope_system::error_chain;
 
 use super::extractors::{Body, PathQuery, Query, parse_path};
 use super::{Problem, health};

@@ -6,12 +6,12 @@ use axum::Json;
 use axum::extract::{Path, State};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Bytes, Timestamp};
-use zooscope_system::error_chain;
 
 use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};

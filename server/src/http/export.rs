@@ -12,12 +12,12 @@ use futures::{Stream, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_cluster::zookeeper::Error;
+use zooscope_host::error_chain;
 use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
-use zooscope_system::error_chain;
 
 use super::Problem;
 use super::download::file_headers;

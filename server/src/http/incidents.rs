@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use strum::IntoEnumIterator as _;
 use zooscope_cluster::IncidentRecord;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::event::EventNote;
@@ -18,7 +19,6 @@ use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Event, EventKind, Finding, FindingFact, Timestamp, ZnodePath};
-use zooscope_system::error_chain;
 
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use super::{Problem, report};

@@ -9,13 +9,13 @@ use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::{Extension, Json};
 use serde::Deserialize;
 use zeroize::Zeroizing;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::api::{
     AuditDetail, AuditKind, LoginMethod, LoginRequest, SignInSession, StepUpRequest,
 };
 use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_system::error_chain;
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;

@@ -4,9 +4,9 @@ use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use zooscope_cluster::zookeeper;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
-use zooscope_system::error_chain;
 
 use crate::app::read_refusal;
 

@@ -23,13 +23,13 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, tungstenite};
 use zooscope_cluster::{ChangeReceiver, MirrorStats, Problems};
+use zooscope_host::error_chain;
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::{
     Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
 };
-use zooscope_system::error_chain;
 
 use super::flow_control::FlowControl;
 use super::subscriptions::{

@@ -7,6 +7,7 @@ use hyper::body::{Buf, Bytes};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::{Duration, Instant};
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal, StreamRefusal};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::fact::Verbatim;
@@ -15,7 +16,6 @@ use zooscope_protocol::{
     ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
     ZnodePath,
 };
-use zooscope_system::error_chain;
 
 use crate::access::Visibility;
 

@@ -5,8 +5,8 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use zooscope_host::secret::sha256_hex;
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
-use zooscope_system::secret::sha256_hex;
 
 use super::*;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_host::clock::Clock;
+use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::{Timestamp, ZnodePath};
-use zooscope_system::clock::Clock;
-use zooscope_system::retention::RetentionClock;
 
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
+use zooscope_host::clock;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark};
 use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
-use zooscope_system::clock;
 
 use self::evaluation::{Evaluation, OwnSession, Round};
 use crate::mirror::Mirror;

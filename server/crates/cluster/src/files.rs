@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use tokio_util::sync::CancellationToken;
+use zooscope_host::clock::Clock;
 use zooscope_model::{Record, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Bytes, ClusterStatus, Node, Refusal, Timestamp, ZnodePath};
 use zooscope_replay::{History, Position};
-use zooscope_system::clock::Clock;
 
 use self::replay::{Checkpoints, Replay, Timeline, to_record};
 use crate::replay_recorder::ReplayRecorder;

@@ -29,13 +29,13 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use zooscope_host::clock::Clock;
+use zooscope_host::error_chain;
+use zooscope_host::retention::RetentionClock;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::history::{ContenderEnd, Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
-use zooscope_system::clock::Clock;
-use zooscope_system::error_chain;
-use zooscope_system::retention::RetentionClock;
 
 use self::blocked_time::BlockedTime;
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};

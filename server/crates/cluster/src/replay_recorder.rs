@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use zooscope_host::clock::ClockReading;
 use zooscope_model::Revision;
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
-use zooscope_system::clock::ClockReading;
 
 use crate::demand::Demand;
 use crate::files::{Observer, OpenFilesError, ReplayClock};

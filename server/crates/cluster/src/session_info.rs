@@ -29,9 +29,9 @@ use futures::future::OptionFuture;
 use futures::stream::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
+use zooscope_host::clock::ClockReading;
 use zooscope_model::{LockWatches, SessionReport, ZnodeWatches};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
-use zooscope_system::clock::ClockReading;
 
 use crate::demand::{Demand, RequestedInfo};
 use crate::mirror::Mirror;

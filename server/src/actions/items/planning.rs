@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_cluster::Reread;
+use zooscope_host::secret::sha256_hex;
 use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
@@ -14,7 +15,6 @@ use zooscope_protocol::bulk::{
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
-use zooscope_system::secret::sha256_hex;
 
 use super::BulkItem;
 use crate::access::policy::Requirements;

@@ -5,12 +5,12 @@ use std::collections::HashMap;
 
 use zooscope_cluster::zookeeper::Error;
 use zooscope_cluster::{HardQuota, hard_quotas};
+use zooscope_host::secret::sha256_hex;
 use zooscope_model::{ClusterState, Revision};
 use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::{FactPath, Statement};
 use zooscope_protocol::finding::QuotaUnit;
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
-use zooscope_system::secret::sha256_hex;
 
 use super::Acl;
 use super::change::{Change, ChangeKind, Data, data_length};

@@ -6,9 +6,9 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::AuditEntry;
-use zooscope_system::error_chain;
 
 use super::{AuditQuery, parse_filter, read_error, redact};
 use crate::access::Principal;

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{
     BlindSpot, ConsoleLoad, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer, MarkKind,
     ServerRole,
@@ -11,7 +12,6 @@ use zooscope_protocol::ensemble::{
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity, Timestamp};
-use zooscope_system::clock::ClockReading;
 
 use super::lag::{LeaderProgress, epoch};
 use crate::session_info::{Failure, MemberIds, Sample, Statistics};

@@ -1,10 +1,10 @@
 use std::time::{Duration, Instant};
 
+use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{
     BlindSpot, Ensemble, EnsembleHealth, EnsembleMark, MarkKind, ServerRole,
 };
 use zooscope_protocol::{Finding, FindingCode, SessionId, Timestamp};
-use zooscope_system::clock::ClockReading;
 
 use super::evaluation::{Evaluation, OwnSession, Round};
 use crate::session_info::{Failure, MemberIds, Sample, Statistics};

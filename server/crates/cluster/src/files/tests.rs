@@ -6,12 +6,12 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio_util::task::TaskTracker;
+use zooscope_host::retention::RetentionClock;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::history::ContenderEnd;
 use zooscope_replay::DataDirectory;
-use zooscope_system::retention::RetentionClock;
 
 use super::*;
 use crate::{Cluster, Options, Services};

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tokio::time::timeout;
+use zooscope_host::clock;
 use zooscope_protocol::ZnodePath;
-use zooscope_system::clock;
 
 use super::reader::retry_throttled;
 use crate::zookeeper::{ConnectionState, Error, SessionHandle};

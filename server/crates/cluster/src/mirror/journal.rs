@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use zooscope_host::clock::Clock;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::view;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
-use zooscope_system::clock::Clock;
 
 /// One path may have 1 MiB, so the number of events does not limit their memory.
 const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tokio::time::sleep_until;
+use zooscope_host::clock;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::{Timestamp, ZnodePath};
-use zooscope_system::clock;
 
 use super::{Mirror, Reader};
 use crate::zookeeper::{Error, Read, ReadResult};

@@ -10,9 +10,9 @@ use futures::future::try_join_all;
 use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
+use zooscope_host::clock::Clock;
 use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
-use zooscope_system::clock::Clock;
 
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use zooscope_host::clock::Clock;
 use zooscope_model::{
     Declarations, Record, ReleasedHolder, Revision, SessionReport, Tree, UsualHolds, Znode,
 };
@@ -14,7 +15,6 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     Bytes, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
 };
-use zooscope_system::clock::Clock;
 
 use super::{EarlierValues, Journal, Reader};
 use crate::files::FilesReader;

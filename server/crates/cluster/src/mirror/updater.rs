@@ -8,9 +8,9 @@ use futures::future::{BoxFuture, OptionFuture};
 use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
+use zooscope_host::clock;
 use zooscope_model::{PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
-use zooscope_system::clock;
 
 use super::Writer;
 use super::health::Health;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, Transaction, params};
+use zooscope_host::clock::ClockReading;
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::{Evidence, FindingRole};
 use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
-use zooscope_system::clock::ClockReading;
 
 use super::incident_record::{IncidentRecord, is_same_kind};
 use crate::recorder::summary::KEEP_MS;

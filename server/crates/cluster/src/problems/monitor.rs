@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
+use zooscope_host::clock::{self, ClockReading};
+use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
 use zooscope_protocol::ensemble::EnsembleMark;
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Cause, Culprit};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{ClusterStatus, Finding, SessionId, Severity, Timestamp, ZnodePath, Zxid};
-use zooscope_system::clock::{self, ClockReading};
-use zooscope_system::error_chain;
 
 use super::incident_record::IncidentRecord;
 use super::incidents::{self, Incidents};

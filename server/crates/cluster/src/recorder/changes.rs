@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 use rusqlite::{Connection, params};
+use zooscope_host::storage::open_read_only;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::event::ContenderStep;
 use zooscope_protocol::history::{Direction, LockChange};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
-use zooscope_system::storage::open_read_only;
 
 use super::reader::{ZnodeRecord, change_times, read_common, read_znodes};
 use super::{Recorder, unless_damaged};

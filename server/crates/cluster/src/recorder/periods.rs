@@ -5,9 +5,9 @@ use std::fs::read_dir;
 use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode};
+use zooscope_host::storage::open_read_only;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_system::storage::open_read_only;
 
 use super::file::SCHEMA_VERSION;
 use crate::options::HistoryLimits;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use serde::Deserialize;
+use zooscope_host::storage::open_read_only;
 use zooscope_protocol::history::{QueueHistory, RecordingGap};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
-use zooscope_system::storage::open_read_only;
 
 use super::{Recorder, unless_damaged};
 

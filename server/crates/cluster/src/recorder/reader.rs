@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
+use zooscope_host::storage::open_read_only;
 use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
 use zooscope_protocol::history::{ContenderEnd, Direction};
 use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
-use zooscope_system::storage::open_read_only;
 
 use super::file::ENDS;
 

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
-use zooscope_system::clock::Clock;
-use zooscope_system::error_chain;
-use zooscope_system::storage::{create_private_folder, open_database, private_file};
+use zooscope_host::clock::Clock;
+use zooscope_host::error_chain;
+use zooscope_host::storage::{create_private_folder, open_database, private_file};
 
 use super::periods::is_damage;
 use super::{marks, released_holders, usual_holds};

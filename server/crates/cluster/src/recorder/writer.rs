@@ -9,6 +9,9 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
+use zooscope_host::clock::ClockReading;
+use zooscope_host::error_chain;
+use zooscope_host::storage::create_private_folder;
 use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::api::{AuditKind, AuditOutcome};
 use zooscope_protocol::event::EventNote;
@@ -17,9 +20,6 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
     ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
 };
-use zooscope_system::clock::ClockReading;
-use zooscope_system::error_chain;
-use zooscope_system::storage::create_private_folder;
 
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use zooscope_host::clock::ClockReading;
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
-use zooscope_system::clock::ClockReading;
 
 use super::responses::SessionDump;
 use super::server::{OwnSession, ServerAnswer};

@@ -7,8 +7,8 @@ use std::{fmt, io};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use zooscope_host::secret::{Secret, read_certificates, read_private_key};
 use zooscope_protocol::ZnodePath;
-use zooscope_system::secret::{Secret, read_certificates, read_private_key};
 
 use super::KerberosLogin;
 

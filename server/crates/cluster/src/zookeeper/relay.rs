@@ -28,8 +28,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use zooscope_host::error_chain;
 use zooscope_protocol::Zxid;
-use zooscope_system::error_chain;
 
 use self::handshake::ConnectFailure;
 use self::replies::{PendingReads, mark_null_data};

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use krb5_gss::kerberos::keytab::{Keytab, KeytabEntry};
 use zeroize::Zeroizing;
-use zooscope_system::secret::read_private_bytes;
+use zooscope_host::secret::read_private_bytes;
 
 use super::Key;
 

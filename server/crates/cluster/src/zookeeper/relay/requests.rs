@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter};
-use zooscope_system::secret::random_id;
+use zooscope_host::secret::random_id;
 
 use super::fields::{
     CHECK, CREATE, CREATE_CONTAINER, CREATE_TTL, CREATE2, DELETE, Fields, MULTI, SET_DATA,
