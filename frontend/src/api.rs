@@ -6,9 +6,9 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
-    AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
-    PermissionsBody, Problem, RecipesBody, Requirements, SignInSession, StepUpRequest, UserBody,
-    ZnodeValue,
+    AuditAction, AuditPage, CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod,
+    LoginRequest, PermissionsBody, RecipesBody, Requirements, SignInSession, StepUpRequest,
+    UserBody, ZnodeValue,
 };
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
@@ -36,9 +36,9 @@ const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ApiError {
-    Problem(Box<Problem>),
+    Refused(Box<ErrorResponse>),
     /// An error with a code that this version of the site does not know.
-    UnknownProblem(String),
+    UnknownRefusal(String),
     /// The server did not answer, or the response was not understood.
     Unreachable(String),
 }
@@ -46,8 +46,8 @@ pub(crate) enum ApiError {
 impl ApiError {
     pub(crate) fn message(&self) -> String {
         match self {
-            Self::Problem(problem) => problem.detail.clone(),
-            Self::UnknownProblem(detail) => detail.clone(),
+            Self::Refused(response) => response.detail.clone(),
+            Self::UnknownRefusal(detail) => detail.clone(),
             Self::Unreachable(cause) => {
                 format!("The console did not answer ({cause}). Check that it runs and try again.")
             }
@@ -56,8 +56,8 @@ impl ApiError {
 
     pub(crate) fn code(&self) -> Option<RefusalCode> {
         match self {
-            Self::Problem(problem) => Some(problem.code),
-            Self::UnknownProblem(_) | Self::Unreachable(_) => None,
+            Self::Refused(response) => Some(response.code),
+            Self::UnknownRefusal(_) | Self::Unreachable(_) => None,
         }
     }
 
@@ -630,15 +630,15 @@ async fn request(
         return Ok((status, text));
     }
 
-    match serde_json::from_str::<Problem>(&text) {
-        Ok(problem) => {
-            if problem.code == RefusalCode::NotSignedIn {
+    match serde_json::from_str::<ErrorResponse>(&text) {
+        Ok(response) => {
+            if response.code == RefusalCode::NotSignedIn {
                 redirect_to_sign_in();
             }
-            Err(ApiError::Problem(Box::new(problem)))
+            Err(ApiError::Refused(Box::new(response)))
         }
         Err(_) => Err(match serde_json::from_str::<ErrorBody>(&text) {
-            Ok(problem) => ApiError::UnknownProblem(problem.detail),
+            Ok(response) => ApiError::UnknownRefusal(response.detail),
             Err(_) => ApiError::Unreachable(format!("HTTP {status}")),
         }),
     }

@@ -6,6 +6,7 @@ mod audit;
 mod clusters;
 mod compare;
 mod download;
+mod error;
 mod export;
 mod extractors;
 mod files;
@@ -20,7 +21,6 @@ mod middleware;
 mod one_time_key;
 mod openapi;
 mod plans;
-mod problem;
 mod problems;
 mod queues;
 mod recipes;
@@ -50,8 +50,8 @@ use zooscope_protocol::history::Incident;
 use zooscope_protocol::operation::{ApprovalRequired, ExecutionBody};
 use zooscope_protocol::problem::ProblemDetail;
 
+pub use error::HttpError;
 pub use openapi::Method;
-pub use problem::Problem;
 
 use self::openapi::Routes;
 use crate::access::Principal;
@@ -539,11 +539,11 @@ pub fn ops_router(app: App) -> Router {
         .with_state(app)
 }
 
-async fn unknown_route() -> Problem {
+async fn unknown_route() -> HttpError {
     RequestRefusal::UnknownRoute.into()
 }
 
-async fn method_not_allowed() -> Problem {
+async fn method_not_allowed() -> HttpError {
     RequestRefusal::UnsupportedMethod.into()
 }
 
@@ -559,5 +559,5 @@ fn handle_panic(panic: Box<dyn Any + Send + 'static>) -> Response {
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("no message");
     tracing::error!(panic = text, "a request handler panicked");
-    Problem::internal().into_response()
+    HttpError::internal().into_response()
 }

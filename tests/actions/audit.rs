@@ -173,7 +173,7 @@ async fn action_is_logged_before_and_after() {
 
     let unknown = fixture.console.get("/audit/0000").await;
     assert_eq!(
-        (unknown.status, unknown.problem().code),
+        (unknown.status, unknown.error_response().code),
         (404, RefusalCode::NotFound)
     );
 }
@@ -501,7 +501,7 @@ async fn invalid_audit_filters_are_refused() {
     ] {
         let reply = console.get(invalid).await;
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (400, RefusalCode::BadRequest),
             "{invalid}"
         );
@@ -509,7 +509,7 @@ async fn invalid_audit_filters_are_refused() {
 
     let path = console.get("/audit?path=relative").await;
     assert_eq!(
-        (path.status, path.problem().code),
+        (path.status, path.error_response().code),
         (400, RefusalCode::BadPath)
     );
 
@@ -558,7 +558,7 @@ async fn unwritable_audit_log_prevents_actions() {
         json!({"name": "n", "path": "/full/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let refused = fixture.console.post("/recipes", &recipe).await;
     assert_eq!(
-        (refused.status, refused.problem().code),
+        (refused.status, refused.error_response().code),
         (503, RefusalCode::NoAudit)
     );
 

@@ -135,7 +135,7 @@ async fn subtrees_and_files_are_compared_within_rules() {
         ("source=/a&upload=x&path=/b", RefusalCode::BadRequest),
     ] {
         let reply = vic.get(&format!("/clusters/test/compare?{query}")).await;
-        assert_eq!(reply.problem().code, code, "{query}");
+        assert_eq!(reply.error_response().code, code, "{query}");
     }
 
     let (code, detail) = upload(&ann, &file[..file.len() - 4]).await.unwrap_err();

@@ -181,7 +181,7 @@ async fn export_has_exact_data_of_every_znode() {
         .console
         .send(foreign.header("sec-fetch-site", "cross-site"))
         .await;
-    assert_eq!(foreign.problem().code, RefusalCode::ForeignRequest);
+    assert_eq!(foreign.error_response().code, RefusalCode::ForeignRequest);
 }
 
 #[tokio::test]
@@ -288,7 +288,7 @@ async fn export_has_no_hidden_or_masked_data() {
 
     for path in ["/app/hidden", "/app/nowhere"] {
         let reply = vic.get(&format!("/clusters/test/export?path={path}")).await;
-        assert_eq!(reply.problem().code, RefusalCode::NoNode, "{path}");
+        assert_eq!(reply.error_response().code, RefusalCode::NoNode, "{path}");
     }
 }
 

@@ -379,7 +379,7 @@ async fn one_user_cannot_use_up_comparisons_or_exports() {
             .collect::<FuturesUnordered<_>>();
         for _ in 0..2 {
             assert_eq!(
-                replies.next().await.unwrap().problem().code,
+                replies.next().await.unwrap().error_response().code,
                 RefusalCode::Busy
             );
         }

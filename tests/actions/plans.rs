@@ -39,7 +39,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             .await;
 
         assert_eq!(
-            reply.problem().code,
+            reply.error_response().code,
             RefusalCode::Changed,
             "{field}: {}",
             reply.text
@@ -54,13 +54,13 @@ async fn plan_is_bound_to_user_and_executed_once() {
         let reply = ann
             .post_execution(&String::from_utf8(digest).unwrap(), &request)
             .await;
-        assert_eq!(reply.problem().code, RefusalCode::UnknownPlan);
+        assert_eq!(reply.error_response().code, RefusalCode::UnknownPlan);
     }
 
     assert_eq!(
         eve.post_execution(&plan.digest, &request)
             .await
-            .problem()
+            .error_response()
             .code,
         RefusalCode::UnknownPlan
     );
@@ -79,7 +79,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
             reply.text
         );
     } else {
-        let code = reply.problem().code;
+        let code = reply.error_response().code;
         assert!(
             matches!(code, RefusalCode::Changed | RefusalCode::PlanChanged),
             "{}",
@@ -160,7 +160,7 @@ async fn concurrent_executions_run_plan_once() {
     };
     let (first, second) = tokio::join!(bob.post_confirmation(&plan, "once-1"), second);
     assert_eq!(first.json::<ExecutionResult>().outcome, Outcome::Done);
-    assert_eq!(second.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(second.error_response().code, RefusalCode::UnknownPlan);
 
     bob.wait_for_items("/once/queue", 2).await;
     assert_eq!(
@@ -194,7 +194,7 @@ async fn action_limit_covers_all_sessions_of_user() {
         codes.push(if reply.status == 200 {
             None
         } else {
-            Some(reply.problem().code)
+            Some(reply.error_response().code)
         });
     }
 

@@ -29,7 +29,10 @@ async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanBody {
 }
 
 async fn execution_error(user: &ApiClient, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
-    user.post_execution(&plan.digest, body).await.problem().code
+    user.post_execution(&plan.digest, body)
+        .await
+        .error_response()
+        .code
 }
 
 #[tokio::test]
@@ -275,14 +278,14 @@ async fn approved_action_is_executed_once() {
         (&ann, RefusalCode::Forbidden),
     ] {
         assert_eq!(
-            user.post(&approve, &decision).await.problem().code,
+            user.post(&approve, &decision).await.error_response().code,
             expected
         );
     }
 
     let other = json!({"digest": "another", "reason": "seen"});
     assert_eq!(
-        eve.post(&approve, &other).await.problem().code,
+        eve.post(&approve, &other).await.error_response().code,
         RefusalCode::Changed
     );
 
@@ -444,7 +447,7 @@ async fn freeze_survives_restart() {
         .post("/freeze", &json!({"on": false, "reason": "it is over"}))
         .await;
     assert_eq!(
-        unfreeze.problem().code,
+        unfreeze.error_response().code,
         RefusalCode::Forbidden,
         "only administrators unfreeze"
     );
@@ -541,7 +544,7 @@ async fn denial_applies_to_actions_without_path() {
     let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});
     assert_eq!(
-        eve.post("/freeze", &freeze).await.problem().code,
+        eve.post("/freeze", &freeze).await.error_response().code,
         RefusalCode::Forbidden
     );
 
@@ -549,7 +552,7 @@ async fn denial_applies_to_actions_without_path() {
     assert_eq!(
         eve.post("/clusters/test/plans/none/approve", &decision)
             .await
-            .problem()
+            .error_response()
             .code,
         RefusalCode::Forbidden
     );

@@ -93,7 +93,7 @@ async fn second_editor_never_overwrites_the_first() {
     let refused = operator.post_confirmation(&second, "second").await;
     let code = match refused.status {
         200 => refused.json::<ExecutionResult>().refusal.unwrap().code,
-        _ => refused.problem().code,
+        _ => refused.error_response().code,
     };
     assert_eq!(code, RefusalCode::Changed);
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first");

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    AuditPage, CSRF_HEADER, ClusterBody, ExecuteRequest, LockBody, Page, Problem, QueueBody,
+    AuditPage, CSRF_HEADER, ClusterBody, ErrorResponse, ExecuteRequest, LockBody, Page, QueueBody,
 };
 use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
@@ -20,7 +20,7 @@ use zooscope_protocol::{
 use crate::console::CLUSTER;
 use crate::{TIMEOUT, eventually};
 
-type ApiResult<T> = Result<T, Box<Problem>>;
+type ApiResult<T> = Result<T, Box<ErrorResponse>>;
 
 #[derive(Debug, Clone)]
 pub struct Reply {
@@ -42,19 +42,19 @@ impl Reply {
         if self.status == 200 {
             Ok(self.json())
         } else {
-            Err(Box::new(self.problem()))
+            Err(Box::new(self.error_response()))
         }
     }
 
     /// Checks that the body is a valid problem.
-    pub fn problem(&self) -> Problem {
+    pub fn error_response(&self) -> ErrorResponse {
         assert_eq!(
             self.media_type, "application/problem+json",
             "{}: {}",
             self.status, self.text
         );
 
-        let problem: Problem = self.json();
+        let problem: ErrorResponse = self.json();
         assert_eq!(problem.status, self.status, "{}", self.text);
         assert!(
             problem.detail.len() > 10,
@@ -412,9 +412,9 @@ impl ApiClient {
         let plan = self
             .plan(action)
             .await
-            .unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+            .unwrap_or_else(|problem| panic!("{action:?}: {error_response:?}"));
         let result = self.execute_plan(&plan, &plan.digest[..32]).await;
-        let result = result.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+        let result = result.unwrap_or_else(|problem| panic!("{action:?}: {error_response:?}"));
         assert_eq!(
             result.outcome,
             Outcome::Done,
@@ -489,7 +489,7 @@ impl ApiClient {
         let confirmed = confirmation(&plan.confirm.expected, &plan.digest[..32]);
         self.start_bulk(&plan.digest, &confirmed)
             .await
-            .unwrap_or_else(|problem| panic!("{problem:?}"));
+            .unwrap_or_else(|problem| panic!("{error_response:?}"));
         self.wait_for_bulk(&plan.digest, limit).await
     }
 

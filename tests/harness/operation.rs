@@ -12,7 +12,7 @@ use zookeeper_client::Client;
 use zooscope_protocol::action::{
     Confirmation, Effect, EffectCode, ExcludedZnode, Warning, WarningCode,
 };
-use zooscope_protocol::api::{ExecuteRequest, Problem};
+use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::bulk::{BulkOutcome, BulkState, TransferPlan};
 use zooscope_protocol::compare::Upload;
 use zooscope_protocol::fact::Statement;
@@ -109,7 +109,7 @@ pub fn znode_lines(file: &[u8]) -> Vec<String> {
 }
 
 impl ApiClient {
-    pub async fn try_review(&self, request: &impl Serialize) -> Result<Review, Box<Problem>> {
+    pub async fn try_review(&self, request: &impl Serialize) -> Result<Review, Box<ErrorResponse>> {
         let request = self.long_post("plans").json(request);
         self.send(request).await.result()
     }
@@ -129,7 +129,7 @@ impl ApiClient {
         &self,
         review: &Review,
         body: &ExecuteRequest,
-    ) -> Result<Execution, Box<Problem>> {
+    ) -> Result<Execution, Box<ErrorResponse>> {
         if review.batches.is_some() {
             self.start_bulk(&review.digest, body).await?;
             return Ok(self.wait_for_job(&review.digest).await);

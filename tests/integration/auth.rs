@@ -20,7 +20,7 @@ async fn sign_out_ends_session_and_stream() {
     let method: LoginMethod = console.get_json("/login").await;
     assert_eq!((method.mode, method.start), (AuthMode::Static, None));
     assert_eq!(
-        console.get("/session").await.problem().code,
+        console.get("/session").await.error_response().code,
         RefusalCode::NotSignedIn
     );
 
@@ -28,7 +28,7 @@ async fn sign_out_ends_session_and_stream() {
     let wrong = console.try_sign_in("ann", "wrong").await.unwrap_err();
     let nobody = console.try_sign_in("nobody", "wrong").await.unwrap_err();
     assert_eq!(
-        (wrong.status, wrong.problem().code),
+        (wrong.status, wrong.error_response().code),
         (401, RefusalCode::BadLogin)
     );
     assert_eq!((wrong.text, wrong.status), (nobody.text, nobody.status));
@@ -77,7 +77,7 @@ async fn sign_out_ends_session_and_stream() {
 
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
-    let code = ann.get("/session").await.problem().code;
+    let code = ann.get("/session").await.error_response().code;
     assert_eq!(
         code,
         RefusalCode::NotSignedIn,
@@ -103,7 +103,7 @@ async fn step_up_replaces_session() {
         .post("/session/step-up", &json!({"password": "wrong"}))
         .await;
     assert_eq!(
-        (wrong.status, wrong.problem().code),
+        (wrong.status, wrong.error_response().code),
         (401, RefusalCode::BadLogin)
     );
 
@@ -200,7 +200,7 @@ async fn token_with_cookie_is_refused() {
         .post("/freeze", &json!({"on": true, "reason": "a test"}))
         .await;
     assert_eq!(
-        (frozen.status, frozen.problem().code),
+        (frozen.status, frozen.error_response().code),
         (403, RefusalCode::Forbidden)
     );
     assert!(!console.log().contains(token), "no secret is logged");
@@ -239,7 +239,7 @@ async fn only_trusted_proxy_names_user() {
             .with_headers(&wrong)
             .get("/session")
             .await
-            .problem()
+            .error_response()
             .code;
         assert_eq!(code, RefusalCode::NotSignedIn, "{wrong:?}");
     }
@@ -249,7 +249,7 @@ async fn only_trusted_proxy_names_user() {
         .get("/session")
         .await;
     assert_eq!(
-        (nobody.status, nobody.problem().code),
+        (nobody.status, nobody.error_response().code),
         (403, RefusalCode::Forbidden)
     );
     let method: LoginMethod = console.get_json("/login").await;

@@ -194,7 +194,7 @@ async fn invalid_urls_are_refused_with_codes() {
         let reply = console.get(path).await;
         // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is invalid in a path.
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (status, code),
             "{path}: {}",
             reply.text
@@ -270,7 +270,7 @@ async fn invalid_bodies_are_refused_with_codes() {
         let reply = send(body.clone(), "application/json").await;
         let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (status, code),
             "{shown}: {}",
             reply.text
@@ -279,7 +279,7 @@ async fn invalid_bodies_are_refused_with_codes() {
 
     let reply = send(action_with("czxid", json!("1")), "text/plain").await;
     assert_eq!(
-        (reply.status, reply.problem().code),
+        (reply.status, reply.error_response().code),
         (415, RefusalCode::BadMediaType)
     );
 
@@ -291,7 +291,7 @@ async fn invalid_bodies_are_refused_with_codes() {
         )
         .await;
     assert_eq!(
-        (reply.status, reply.problem().code),
+        (reply.status, reply.error_response().code),
         (405, RefusalCode::BadMethod)
     );
     assert_unharmed(console).await;
@@ -312,7 +312,7 @@ async fn cross_origin_requests_are_refused() {
     let assert_refused = |request| async move {
         let reply = console.send(request).await;
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (403, RefusalCode::ForeignRequest)
         );
     };
@@ -338,7 +338,7 @@ async fn cross_origin_requests_are_refused() {
             .send(console.request("GET", "/clusters").header("host", host))
             .await;
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (421, RefusalCode::ForeignHost),
             "{host}"
         );
@@ -621,7 +621,7 @@ async fn no_other_spelling_reveals_hidden_path() {
             let action =
                 serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
             let reply = vic.post("/clusters/test/plans", &action).await;
-            let code = reply.problem().code;
+            let code = reply.error_response().code;
 
             assert!(
                 matches!(code, RefusalCode::BadBody | RefusalCode::Forbidden),

@@ -90,7 +90,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
 
     let again = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(
-        (again.status, again.problem().code),
+        (again.status, again.error_response().code),
         (409, RefusalCode::RecipeExists)
     );
 
@@ -199,7 +199,7 @@ async fn change_and_rename_recipe(console: &Console) {
 
     let reply = console.put("/recipes/billing", &narrow).await;
     assert_eq!(
-        (reply.status, reply.problem().code),
+        (reply.status, reply.error_response().code),
         (404, RefusalCode::NoRecipe)
     );
     assert_eq!(
@@ -223,7 +223,7 @@ async fn delete_recipe(console: &Console) {
 
     let unknown = console.delete("/recipes/billing").await;
     assert_eq!(
-        (unknown.status, unknown.problem().code),
+        (unknown.status, unknown.error_response().code),
         (404, RefusalCode::NoRecipe)
     );
 }
@@ -400,7 +400,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
             .send(console.request(method, url).json(&billing_recipe()))
             .await;
         assert_eq!(
-            (reply.status, reply.problem().code),
+            (reply.status, reply.error_response().code),
             (403, RefusalCode::ForeignRequest),
             "{method} {url}"
         );
@@ -424,7 +424,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
 
     let refused = console.post("/recipes", &billing_recipe()).await;
     assert_eq!(
-        (refused.status, refused.problem().code),
+        (refused.status, refused.error_response().code),
         (403, RefusalCode::ReadOnly)
     );
 
@@ -443,7 +443,7 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
     console.restart().await;
     let configured = console.delete("/recipes/ours").await;
     assert_eq!(
-        (configured.status, configured.problem().code),
+        (configured.status, configured.error_response().code),
         (422, RefusalCode::NotAllowed)
     );
 }
@@ -514,7 +514,7 @@ async fn assert_invalid_recipes_are_refused(console: &Console) {
     ] {
         for url in ["/clusters/test/recipes/try", "/recipes"] {
             let reply = console.post(url, &declaration).await;
-            let problem = reply.problem();
+            let problem = reply.error_response();
             assert_eq!(
                 (reply.status, problem.code),
                 (status, code),

@@ -172,7 +172,7 @@ async fn console_with_certificate_speaks_only_tls() {
         .header("x-zooscope", "1")
         .json(&json!({}));
     assert_eq!(
-        console.send(foreign).await.problem().code,
+        console.send(foreign).await.error_response().code,
         RefusalCode::ForeignRequest
     );
 

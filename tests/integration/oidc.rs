@@ -373,7 +373,11 @@ async fn code_is_single_use_and_bound_to_browser() {
         "evil",
     ] {
         let reply = fixture.get(&format!("/oidc/start?back={back}"), &[]).await;
-        assert_eq!(reply.problem().code, RefusalCode::BadRequest, "{back}");
+        assert_eq!(
+            reply.error_response().code,
+            RefusalCode::BadRequest,
+            "{back}"
+        );
     }
 }
 

@@ -68,14 +68,18 @@ async fn files_show_any_moment_and_refuse_actions() {
     ] {
         let url = format!("/clusters/{FILES_CLUSTER}/{route}");
         let reply = console.post(&url, &body).await;
-        assert_eq!(reply.problem().code, RefusalCode::ReadOnly, "{route}");
+        assert_eq!(
+            reply.error_response().code,
+            RefusalCode::ReadOnly,
+            "{route}"
+        );
     }
     console.assert_no_panic();
 }
 
 async fn assert_past_tree(console: &ApiClient) {
     let deleted = get(console, "node?path=/shop/config/large").await;
-    assert_eq!(deleted.problem().code, RefusalCode::NoNode);
+    assert_eq!(deleted.error_response().code, RefusalCode::NoNode);
 
     let at = BEFORE_DELETE_TIME;
     let reply = get(console, &format!("node?path=/shop/config/large&at={at}")).await;
@@ -97,7 +101,10 @@ async fn assert_past_tree(console: &ApiClient) {
     }
 
     let after_the_end = get(console, "export?path=/&zxid=99999").await;
-    assert_eq!(after_the_end.problem().code, RefusalCode::BeforeHistory);
+    assert_eq!(
+        after_the_end.error_response().code,
+        RefusalCode::BeforeHistory
+    );
 }
 
 async fn assert_export_is_true(console: &ApiClient, truth: &Value) {
@@ -173,7 +180,7 @@ async fn files_follow_the_rules_of_the_configuration() {
     let console = Console::open_files_with_config(&[&folder], &config).await;
 
     let anonymous = get(&console, "files").await;
-    assert_eq!(anonymous.problem().code, RefusalCode::NotSignedIn);
+    assert_eq!(anonymous.error_response().code, RefusalCode::NotSignedIn);
     let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
 
     let at = BEFORE_DELETE_TIME;
@@ -223,7 +230,7 @@ async fn export_in_a_gap_of_the_files_is_refused() {
 
     let missing = Zxid(0x1_0000_0100);
     let reply = get(&console, &format!("export?path=/&zxid={missing}")).await;
-    assert_eq!(reply.problem().code, RefusalCode::BeforeHistory);
+    assert_eq!(reply.error_response().code, RefusalCode::BeforeHistory);
     assert_eq!(reply.headers[CERTAINTY_HEADER], "gap");
 }
 

@@ -248,8 +248,11 @@ async fn lock_follows_after_its_acls_are_tightened() {
     let problem = console
         .get("/clusters/test/locks/at?path=/lock")
         .await
-        .problem();
-    assert!(problem.detail.contains("no READ permission"), "{problem:?}");
+        .error_response();
+    assert!(
+        problem.detail.contains("no READ permission"),
+        "{error_response:?}"
+    );
 
     owner.delete(&waiter, None).await.unwrap();
     loosen(&owner, "/lock").await;

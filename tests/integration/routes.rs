@@ -327,7 +327,12 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
         let mut action = target.clone();
         action["type"] = json!(kind);
         let reply = console.post("/clusters/test/plans", &action).await;
-        assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
+        assert_eq!(
+            reply.error_response().code,
+            expected,
+            "{kind}: {}",
+            reply.text
+        );
     }
 
     for action in [
@@ -339,7 +344,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
             console
                 .post("/clusters/test/plans", &action)
                 .await
-                .problem()
+                .error_response()
                 .code,
             expected,
             "{action}"
@@ -349,7 +354,12 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
     for kind in ["requeue", "dead_letter", "delete"] {
         let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
         let reply = console.post("/clusters/test/plans", &bulk).await;
-        assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
+        assert_eq!(
+            reply.error_response().code,
+            expected,
+            "{kind}: {}",
+            reply.text
+        );
     }
 
     for digest in digests {

@@ -172,7 +172,7 @@ async fn search_is_limited() {
         ("path:app", "must start with '/'"),
         (&"a".repeat(1_025), "1024 bytes"),
     ] {
-        let problem = vic.get(&search_url(query)).await.problem();
+        let problem = vic.get(&search_url(query)).await.error_response();
         assert_eq!(
             problem.code,
             RefusalCode::BadRequest,
@@ -204,7 +204,8 @@ async fn search_is_limited() {
 
     let replies = join_all((0..6).map(|_| vic.get(&slow))).await;
     let served = replies.iter().filter(|reply| reply.status == 200).count();
-    let is_busy = |reply: &&Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
+    let is_busy =
+        |reply: &&Reply| reply.status == 503 && reply.error_response().code == RefusalCode::Busy;
     assert_eq!(served + replies.iter().filter(is_busy).count(), 6);
     assert!((1..6).contains(&served), "{served} of 6 parallel searches");
 

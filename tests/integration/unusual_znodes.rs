@@ -218,7 +218,7 @@ async fn long_path_is_listed_and_deleted_with_its_parent() {
 
     let too_long = format!("/long/{}", "é".repeat(2_046));
     let url = format!("/clusters/test/node?path={}", encode_query(&too_long));
-    let problem = console.get(&url).await.problem();
+    let problem = console.get(&url).await.error_response();
     assert_eq!(problem.code, RefusalCode::BadPath);
     assert!(json!(problem).to_string().contains("cannot be opened"));
 

@@ -67,7 +67,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     assert_eq!(
         vic.post("/clusters/test/plans", &target)
             .await
-            .problem()
+            .error_response()
             .code,
         RefusalCode::Forbidden
     );
@@ -248,7 +248,7 @@ async fn assert_counts_and_data_are_redacted(vic: &ApiClient, bob: &ApiClient) {
         let reply = vic
             .get(&format!("/clusters/test/{url}?path=/masked/data"))
             .await;
-        assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{url}");
+        assert_eq!(reply.error_response().code, RefusalCode::Forbidden, "{url}");
     }
 }
 
@@ -510,7 +510,7 @@ async fn refusals_do_not_name_hidden_znodes() {
 
     let executed = ann.post_confirmation(&plan, "refused").await;
     assert_eq!(
-        (executed.problem().code, find_leak(&executed.text)),
+        (executed.error_response().code, find_leak(&executed.text)),
         (refused.code, None),
         "{}",
         executed.text
@@ -717,10 +717,13 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     assert_eq!(bulks(&ann).await, ["/part/queue"]);
     assert_eq!(bulks(&bob).await.len(), 2);
     let url = format!("/clusters/{CLUSTER}/plans/{hidden}");
-    assert_eq!(ann.get(&url).await.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(
+        ann.get(&url).await.error_response().code,
+        RefusalCode::UnknownPlan
+    );
 
     let stop = ann.post(&format!("{url}/stop"), &json!({})).await;
-    assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(stop.error_response().code, RefusalCode::UnknownPlan);
     let url = format!("/clusters/{CLUSTER}/plans/{part}");
     let results =
         async |user: &ApiClient| user.get_json::<Value>(&url).await["progress"]["results"].clone();
@@ -754,7 +757,10 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     assert_eq!(bulks(&eve).await, ["/part/queue"]);
 
     let url = format!("/clusters/{CLUSTER}/plans/{}", request.id);
-    assert_eq!(eve.get(&url).await.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(
+        eve.get(&url).await.error_response().code,
+        RefusalCode::UnknownPlan
+    );
 
     for verb in ["approve", "reject"] {
         let problem = eve.decide(&request, verb).await.unwrap_err();

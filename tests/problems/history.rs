@@ -270,7 +270,7 @@ async fn hidden_lock_has_no_past() {
     let lock = format!("/clusters/test/locks/at?path=/hidden/lock&at={at}");
     for url in [timeline, lock.as_str()] {
         assert_eq!(
-            vic.get(url).await.problem().code,
+            vic.get(url).await.error_response().code,
             RefusalCode::NoLock,
             "{url}"
         );

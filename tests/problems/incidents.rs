@@ -163,7 +163,7 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
             && problem
                 .sentence
                 .ends_with("blocked 1 client. The local user released it."),
-        "{problem:?}"
+        "{error_response:?}"
     );
 
     for url in [
@@ -240,13 +240,16 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
     let url = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
     assert_eq!(
-        vic.post(&url, &json!({"minutes": 5})).await.problem().code,
+        vic.post(&url, &json!({"minutes": 5}))
+            .await
+            .error_response()
+            .code,
         RefusalCode::Forbidden
     );
     assert_eq!(
         ann.post(&url, &json!({"minutes": 10_081}))
             .await
-            .problem()
+            .error_response()
             .code,
         RefusalCode::BadRequest
     );

@@ -352,7 +352,7 @@ async fn disabled_commands_are_explained() {
         "zoo.cfg",
         "admin.enableServer",
     ] {
-        assert!(problem.contains(part), "{problem}");
+        assert!(problem.contains(part), "{error_response}");
     }
 }
 
@@ -639,7 +639,7 @@ async fn invalid_session_queries_are_refused() {
         ("findings?limit=100000", 400),
     ] {
         let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
-        assert_eq!(reply.problem().status, status, "{path}");
+        assert_eq!(reply.error_response().status, status, "{path}");
     }
 
     for path in ["sessions", "waits", "findings", "findings?code=herd"] {

@@ -273,7 +273,7 @@ async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
     for file in (0..files.length()).filter_map(|index| files.get(index)) {
         let name = js_sys::Reflect::get(&file, &"webkitRelativePath".into()).ok();
         let name = name.and_then(|name| name.as_string()).unwrap_or_default();
-        let failed = |why: &str| ApiError::UnknownProblem(format!("The file {name} {why}."));
+        let failed = |why: &str| ApiError::UnknownRefusal(format!("The file {name} {why}."));
 
         let path = ZnodePath::parse(&format!("/{name}"));
         let path = path.map_err(|_| failed("has no valid name for a znode"))?;

@@ -8,7 +8,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{
     EffectCode, ExecutionResult, ExpectedZnode, OperationPlan, Transaction,
 };
-use zooscope_protocol::api::{ExecuteRequest, Problem};
+use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::{
@@ -402,7 +402,7 @@ impl Reviews {
                     self.remember_job(&plan.plan, &review);
                     Stage::Ready(plan)
                 }
-                Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
+                Err(ApiError::Refused(response)) => stage_after_refusal(plan, response, is_retry),
                 Err(error) => Stage::ResultUnknown(plan, error),
             };
 
@@ -513,12 +513,12 @@ impl Reviews {
 }
 
 /// `is_retry` is set if an earlier response was lost.
-fn stage_after_problem(
+fn stage_after_refusal(
     plan: OperationPlanBody,
-    mut problem: Box<Problem>,
+    mut response: Box<ErrorResponse>,
     is_retry: bool,
 ) -> Stage {
-    if let Some(new) = problem.plan.take() {
+    if let Some(new) = response.plan.take() {
         let new = OperationPlanBody {
             plan: (*new).into(),
             requirements: plan.requirements.clone(),
@@ -526,9 +526,9 @@ fn stage_after_problem(
         return Stage::Changed(plan, Ok(new));
     }
 
-    let code = problem.code;
+    let code = response.code;
     let is_job = plan.plan.is_job();
-    let error = ApiError::Problem(problem);
+    let error = ApiError::Refused(response);
 
     match code {
         RefusalCode::StepUp => Stage::StepUpRequired(plan),
@@ -536,7 +536,7 @@ fn stage_after_problem(
         RefusalCode::Running => Stage::ResultUnknown(plan, error),
         // The console was restarted and does not know the plan or its result.
         RefusalCode::UnknownPlan if is_retry => {
-            let error = ApiError::UnknownProblem(text::CONSOLE_RESTARTED.to_owned());
+            let error = ApiError::UnknownRefusal(text::CONSOLE_RESTARTED.to_owned());
             Stage::ResultUnknown(plan, error)
         }
         RefusalCode::UnknownPlan if is_job => Stage::Refused(error),

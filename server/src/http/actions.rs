@@ -13,7 +13,7 @@ use zooscope_protocol::api::{
 use zooscope_protocol::fact::Verbatim;
 
 use super::extractors::{Body, PathQuery, Query, parse_path};
-use super::{Problem, health};
+use super::{HttpError, health};
 use crate::access::{Permission, Principal};
 use crate::app::{App, ClusterContext};
 use crate::audit;
@@ -22,7 +22,7 @@ use crate::audit;
 pub(super) async fn permissions(
     context: ClusterContext,
     Query(PathQuery { path: text }): Query<PathQuery>,
-) -> Result<Json<PermissionsBody>, Problem> {
+) -> Result<Json<PermissionsBody>, HttpError> {
     let path = parse_path(&text)?;
     let name = context.name();
     let authorizer = &context.app.authorizer;
@@ -58,7 +58,7 @@ pub(super) async fn freeze(
     State(app): State<App>,
     principal: Principal,
     Body(FreezeBody { on, reason }): Body<FreezeBody>,
-) -> Result<Json<UserBody>, Problem> {
+) -> Result<Json<UserBody>, HttpError> {
     let reason = reason.trim().to_owned();
     if !(3..=500).contains(&reason.chars().count()) {
         return Err(RequestRefusal::InvalidReason.into());
@@ -98,7 +98,7 @@ pub(super) async fn freeze(
 
     if let Some(error) = error {
         tracing::error!(error, "cannot unfreeze actions");
-        return Err(Problem::internal());
+        return Err(HttpError::internal());
     }
     Ok(health::current_session(State(app), principal).await)
 }

@@ -13,7 +13,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Bytes, Timestamp};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::access::{Permission, Principal};
 use crate::app::App;
@@ -54,7 +54,7 @@ pub(super) async fn page(
     State(app): State<App>,
     principal: Principal,
     Query(query): Query<AuditQuery>,
-) -> Result<Json<AuditPage>, Problem> {
+) -> Result<Json<AuditPage>, HttpError> {
     if query.format.is_some() {
         return Err(RequestRefusal::FormatOutsideExport.into());
     }
@@ -77,8 +77,8 @@ pub(super) async fn action(
     State(app): State<App>,
     principal: Principal,
     Path(id): Path<String>,
-) -> Result<Json<AuditAction>, Problem> {
-    let not_found = || Problem::from(ReadRefusal::NoSuchAuditAction);
+) -> Result<Json<AuditAction>, HttpError> {
+    let not_found = || HttpError::from(ReadRefusal::NoSuchAuditAction);
 
     if id.len() > 64 {
         return Err(not_found());
@@ -153,7 +153,7 @@ fn own_subject(app: &App, principal: &Principal) -> Option<String> {
     all.is_err().then(|| principal.subject.clone())
 }
 
-fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<Filter, Problem> {
+fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<Filter, HttpError> {
     let text = |key: &str, value: Option<String>| match value {
         Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
             Err(RequestRefusal::ParameterTooLong {
@@ -202,7 +202,7 @@ fn parse_filter(app: &App, principal: &Principal, query: AuditQuery) -> Result<F
     })
 }
 
-pub(super) fn read_error(error: &AuditError) -> Problem {
+pub(super) fn read_error(error: &AuditError) -> HttpError {
     tracing::error!(error = %error_chain(error), "the audit log cannot be read");
     ReadRefusal::AuditUnreadable.into()
 }

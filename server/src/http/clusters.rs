@@ -13,7 +13,7 @@ use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::view::StatusQuery;
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::access::Principal;
 use crate::app::{App, ClusterContext};
@@ -44,7 +44,7 @@ pub(super) struct EventsQuery {
 pub(super) async fn events(
     cluster: VisibleCluster,
     Query(query): Query<EventsQuery>,
-) -> Result<Json<JournalPage>, Problem> {
+) -> Result<Json<JournalPage>, HttpError> {
     let within = query.path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(query.limit, 1_000)?;
     Ok(Json(cluster.events_after(
@@ -59,9 +59,9 @@ pub(super) async fn stream(
     ClusterContext { app, principal, .. }: ClusterContext,
     Extension(streams): Extension<Arc<Streams>>,
     request: Request,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     stream::upgrade(app, streams, principal, request).map_err(|error| {
-        Problem::from(StreamRefusal::NoHandshake {
+        HttpError::from(StreamRefusal::NoHandshake {
             error: Verbatim::new(error.to_string()),
         })
     })

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::ClusterContext;
 use crate::compare::{Kept, compare, compare_znode};
@@ -41,7 +41,7 @@ pub(super) struct ZnodeQuery {
 pub(super) async fn differences(
     context: ClusterContext,
     Query(query): Query<CompareQuery>,
-) -> Result<Json<Comparison>, Problem> {
+) -> Result<Json<Comparison>, HttpError> {
     let source = parse_source(query.source, query.source_cluster, query.upload)?;
     let target = parse_path(&query.path)?;
     let after = query.after.unwrap_or(0) as usize;
@@ -56,7 +56,7 @@ pub(super) async fn differences(
 pub(super) async fn znode(
     context: ClusterContext,
     Query(query): Query<ZnodeQuery>,
-) -> Result<Json<ComparedZnode>, Problem> {
+) -> Result<Json<ComparedZnode>, HttpError> {
     let source = parse_source(query.source, query.source_cluster, query.upload)?;
     let target = parse_path(&query.path)?;
     let path = parse_path(&query.znode)?;
@@ -70,7 +70,7 @@ fn parse_source(
     path: Option<String>,
     cluster: Option<String>,
     upload: Option<String>,
-) -> Result<TreeSource, Problem> {
+) -> Result<TreeSource, HttpError> {
     match (path, cluster, upload) {
         (None, None, Some(upload)) => Ok(TreeSource::Upload { upload }),
         (Some(path), cluster, None) => Ok(TreeSource::Subtree {

@@ -19,7 +19,7 @@ use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
 
-use super::Problem;
+use super::HttpError;
 use super::download::file_headers;
 use super::extractors::{Query, VisibleCluster, parse_path};
 use super::tree::no_node;
@@ -57,7 +57,7 @@ pub(super) async fn export(
     context: ClusterContext,
     headers: HeaderMap,
     Query(query): Query<ExportQuery>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     check_same_site(&headers)?;
 
     let path = parse_path(&query.path)?;
@@ -127,7 +127,7 @@ pub(super) async fn start_file(
     context: &ClusterContext,
     header: &Header,
     znodes: u64,
-) -> Result<FileWriter, Problem> {
+) -> Result<FileWriter, HttpError> {
     let ClusterContext { app, principal, .. } = context;
     let detail = AuditDetail::Exported {
         znodes,
@@ -138,7 +138,7 @@ pub(super) async fn start_file(
         .record_cluster_event(principal, AuditKind::Export, context.name(), path, detail)
         .await?;
 
-    FileWriter::new(header).map_err(|error| Problem::log("cannot start an export", &error))
+    FileWriter::new(header).map_err(|error| HttpError::log("cannot start an export", &error))
 }
 
 /// A browser shows nothing of a download but its name, so the name says if the file is incomplete.

@@ -1,4 +1,4 @@
-//! Extractors for handlers. Invalid requests are answered with a problem.
+//! Extractors for handlers. Invalid requests are answered with an error.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{PathError, Timestamp, View, ZnodePath};
 
-use super::Problem;
+use super::HttpError;
 use super::middleware::RequestIdentity;
 use crate::access::Principal;
 use crate::actions::{ActionContext, Actions};
@@ -56,17 +56,17 @@ pub(super) struct TimeQuery {
     pub(super) at: Option<Timestamp>,
 }
 
-pub(super) fn parse_path(text: &str) -> Result<ZnodePath, Problem> {
+pub(super) fn parse_path(text: &str) -> Result<ZnodePath, HttpError> {
     ZnodePath::parse_openable(text).map_err(bad_path)
 }
 
-pub(super) fn bad_path(error: PathError) -> Problem {
-    Problem::from(RequestRefusal::InvalidPath {
+pub(super) fn bad_path(error: PathError) -> HttpError {
+    HttpError::from(RequestRefusal::InvalidPath {
         error: Verbatim::new(error.to_string()),
     })
 }
 
-pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Problem> {
+pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, HttpError> {
     let limit = given.unwrap_or(default);
     if (1..=View::MAX_ROWS).contains(&limit) {
         Ok(limit as usize)
@@ -87,9 +87,9 @@ pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
 }
 
 impl FromRequestParts<App> for ClusterContext {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
         #[derive(Deserialize)]
         struct Params {
             cluster: String,
@@ -101,7 +101,7 @@ impl FromRequestParts<App> for ClusterContext {
             .map_err(|_| RequestRefusal::NoClusterInPath)?;
 
         let unknown = || {
-            Problem::from(ReadRefusal::NoSuchCluster {
+            HttpError::from(ReadRefusal::NoSuchCluster {
                 cluster: Verbatim::new(&cluster),
             })
         };
@@ -117,9 +117,9 @@ impl FromRequestParts<App> for ClusterContext {
 }
 
 impl FromRequestParts<App> for ActionContext {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
         let ClusterContext {
             cluster, principal, ..
         } = ClusterContext::from_request_parts(parts, app).await?;
@@ -129,15 +129,15 @@ impl FromRequestParts<App> for ActionContext {
             .and_then(|actions| actions.context(&cluster.config.name, principal))
             .ok_or_else(|| {
                 tracing::error!("a route is missing the extension with the actions");
-                Problem::internal()
+                HttpError::internal()
             })
     }
 }
 
 impl FromRequestParts<App> for VisibleCluster {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
         Ok(ClusterContext::from_request_parts(parts, app)
             .await?
             .visible())
@@ -145,24 +145,24 @@ impl FromRequestParts<App> for VisibleCluster {
 }
 
 impl FromRequestParts<App> for Principal {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
         let Some(identity) = parts.extensions.get::<RequestIdentity>() else {
             tracing::error!("a route is missing the middleware that identifies callers");
-            return Err(Problem::internal());
+            return Err(HttpError::internal());
         };
-        identity.principal.clone().map_err(Problem::from)
+        identity.principal.clone().map_err(HttpError::from)
     }
 }
 
 impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
         let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
         query.map(|query| Self(query.0)).map_err(|rejection| {
-            Problem::from(RequestRefusal::InvalidQuery {
+            HttpError::from(RequestRefusal::InvalidQuery {
                 error: Verbatim::new(rejection.body_text()),
             })
         })
@@ -188,9 +188,9 @@ async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8
 }
 
 impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, MAX_BYTES> {
-    type Rejection = Problem;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
+    async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
         let (head, body) = request.into_parts();
         let Some(body) = read_limited(body, MAX_BYTES).await else {
             return Err(RequestRefusal::BodyTooLarge {

@@ -7,18 +7,18 @@ use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::files::{ChangePage, FilesSummary, Total, TotalsBy};
 use zooscope_protocol::{SessionId, Zxid};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::app::ChangeSelection;
 
 const DEFAULT_DEPTH: u8 = 2;
 
-pub(super) async fn summary(cluster: VisibleCluster) -> Result<Json<FilesSummary>, Problem> {
+pub(super) async fn summary(cluster: VisibleCluster) -> Result<Json<FilesSummary>, HttpError> {
     Ok(Json(cluster.files_summary()?))
 }
 
 /// The summary as `zooscope open` prints it.
-pub(super) async fn sentences(cluster: VisibleCluster) -> Result<Json<Vec<String>>, Problem> {
+pub(super) async fn sentences(cluster: VisibleCluster) -> Result<Json<Vec<String>>, HttpError> {
     Ok(Json(cluster.files_summary()?.sentences()))
 }
 
@@ -37,7 +37,7 @@ pub(super) struct LoggedChangesParameters {
 pub(super) async fn changes(
     cluster: VisibleCluster,
     Query(query): Query<LoggedChangesParameters>,
-) -> Result<Json<ChangePage>, Problem> {
+) -> Result<Json<ChangePage>, HttpError> {
     let limit = parse_limit(query.limit, 50)?;
     let selection = ChangeSelection {
         path: query.path.as_deref().map(parse_path).transpose()?,
@@ -62,7 +62,7 @@ pub(super) struct TotalsParameters {
 pub(super) async fn totals(
     cluster: VisibleCluster,
     Query(TotalsParameters { by, depth, limit }): Query<TotalsParameters>,
-) -> Result<Json<Vec<Total>>, Problem> {
+) -> Result<Json<Vec<Total>>, HttpError> {
     let limit = parse_limit(limit, 50)?;
     let depth = usize::from(depth.unwrap_or(DEFAULT_DEPTH));
 
@@ -74,8 +74,8 @@ pub(super) async fn totals(
 /// Going through a long log must not delay other requests.
 async fn read<T: Send + 'static>(
     query: impl FnOnce() -> Result<T, ReadRefusal> + Send + 'static,
-) -> Result<Json<T>, Problem> {
+) -> Result<Json<T>, HttpError> {
     let answer = tokio::task::spawn_blocking(query).await;
-    let answer = answer.map_err(|error| Problem::log("cannot read the files", &error))?;
+    let answer = answer.map_err(|error| HttpError::log("cannot read the files", &error))?;
     Ok(Json(answer?))
 }

@@ -11,7 +11,7 @@ use zooscope_protocol::history::{
     RecordedPeriod,
 };
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 
 pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
@@ -30,7 +30,7 @@ pub(super) struct StepQuery {
 pub(super) async fn step(
     cluster: VisibleCluster,
     Query(StepQuery { at, to, path }): Query<StepQuery>,
-) -> Result<Json<HistoryStep>, Problem> {
+) -> Result<Json<HistoryStep>, HttpError> {
     let lock = path.as_deref().map(parse_path).transpose()?;
     Ok(Json(HistoryStep {
         at: cluster.nearest_change(at, to, lock).await?,
@@ -55,7 +55,7 @@ pub(super) async fn lock(
         to,
         limit,
     }): Query<TimelineQuery>,
-) -> Result<Json<LockTimeline>, Problem> {
+) -> Result<Json<LockTimeline>, HttpError> {
     let path = parse_path(&path)?;
     let limit = parse_limit(limit, 1_000)?;
     Ok(Json(
@@ -84,7 +84,7 @@ pub(super) async fn contention(
         by,
         limit,
     }): Query<ContentionParameters>,
-) -> Result<Json<ContentionMap>, Problem> {
+) -> Result<Json<ContentionMap>, HttpError> {
     let limit = parse_limit(limit, 50)?;
     let (from, to) = time_range(&cluster, from, to)?;
     let map = tokio::task::spawn_blocking(move || {
@@ -97,7 +97,7 @@ pub(super) async fn contention(
     });
 
     let failed =
-        |error: &dyn std::error::Error| Problem::log("cannot read the contention map", error);
+        |error: &dyn std::error::Error| HttpError::log("cannot read the contention map", error);
     map.await
         .map_err(|error| failed(&error))?
         .map(Json)
@@ -116,7 +116,7 @@ pub(super) struct ChangesParameters {
 pub(super) async fn changes(
     cluster: VisibleCluster,
     Query(ChangesParameters { at, path, limit }): Query<ChangesParameters>,
-) -> Result<Json<NearbyChanges>, Problem> {
+) -> Result<Json<NearbyChanges>, HttpError> {
     let at = at.unwrap_or_else(|| cluster.now());
     let lock = path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(limit, 10)?;
@@ -145,7 +145,7 @@ pub(super) struct QueueHistoryParameters {
 pub(super) async fn queue(
     cluster: VisibleCluster,
     Query(QueueHistoryParameters { path, from, to }): Query<QueueHistoryParameters>,
-) -> Result<Json<QueueHistory>, Problem> {
+) -> Result<Json<QueueHistory>, HttpError> {
     let path = parse_path(&path)?;
     Ok(Json(
         cluster
@@ -159,7 +159,7 @@ fn time_range(
     cluster: &VisibleCluster,
     from: Option<Timestamp>,
     to: Option<Timestamp>,
-) -> Result<(Timestamp, Timestamp), Problem> {
+) -> Result<(Timestamp, Timestamp), HttpError> {
     const HOUR_MS: i64 = 60 * 60 * 1_000;
     let to = to.unwrap_or_else(|| cluster.now());
     let from = from.unwrap_or(Timestamp(to.0.saturating_sub(HOUR_MS)));

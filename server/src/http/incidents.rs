@@ -21,7 +21,7 @@ use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Event, EventKind, Finding, FindingFact, Timestamp, ZnodePath};
 
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
-use super::{Problem, report};
+use super::{HttpError, report};
 use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::audit::{
@@ -53,7 +53,7 @@ pub(super) struct IncidentId {
 pub(super) async fn list(
     context: ClusterContext,
     Query(query): Query<IncidentsQuery>,
-) -> Result<Json<IncidentPage>, Problem> {
+) -> Result<Json<IncidentPage>, HttpError> {
     let within = query.path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(query.limit, 100)?;
     let mut records = context.visible().incidents();
@@ -86,7 +86,7 @@ pub(super) async fn get(
     context: ClusterContext,
     Path(IncidentId { id }): Path<IncidentId>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     if accepts(&headers, "text/markdown") {
         let id = id.parse().map_err(|_| unknown_incident())?;
         let history = context.visible().problems().find_incident(id);
@@ -102,7 +102,7 @@ pub(super) async fn mute(
     context: ClusterContext,
     Path(IncidentId { id }): Path<IncidentId>,
     Body(MuteRequest { minutes }): Body<MuteRequest>,
-) -> Result<Json<Incident>, Problem> {
+) -> Result<Json<Incident>, HttpError> {
     let app = &context.app;
     let principal = &context.principal;
     let cluster = context.name();
@@ -149,7 +149,7 @@ pub(super) async fn mute(
     Ok(Json(incident(&context, &id).await?))
 }
 
-fn unknown_incident() -> Problem {
+fn unknown_incident() -> HttpError {
     ReadRefusal::NoSuchIncident.into()
 }
 
@@ -162,7 +162,7 @@ fn find(context: &ClusterContext, id: &str) -> Option<Arc<IncidentRecord>> {
         .find(|record| record.id == id)
 }
 
-async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, Problem> {
+async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, HttpError> {
     let record = find(context, id).ok_or_else(unknown_incident)?;
     with_actions(context, vec![record])
         .await

@@ -10,7 +10,7 @@ use zooscope_protocol::view::{
 };
 use zooscope_protocol::{RevisionId, Timestamp};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, TimeQuery, VisibleCluster, bad_path, parse_limit, parse_path};
 
 /// How many holders and waiters of each lock a list contains.
@@ -30,7 +30,7 @@ pub(super) struct ListParameters<Sort> {
 }
 
 impl<Sort: Copy> ListParameters<Sort> {
-    pub(super) fn cursor(&self) -> Result<Option<ListCursor>, Problem> {
+    pub(super) fn cursor(&self) -> Result<Option<ListCursor>, HttpError> {
         self.after
             .as_deref()
             .map(str::parse)
@@ -41,7 +41,7 @@ impl<Sort: Copy> ListParameters<Sort> {
     pub(super) fn query<'a>(
         &'a self,
         after: Option<&'a ListCursor>,
-    ) -> Result<ListQuery<'a, Sort>, Problem> {
+    ) -> Result<ListQuery<'a, Sort>, HttpError> {
         let limit = parse_limit(self.limit, 500)?;
         Ok(ListQuery {
             after,
@@ -67,7 +67,7 @@ pub(super) fn page_body<T, B>(
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(parameters): Query<ListParameters<LockSort>>,
-) -> Result<Json<Page<LockBody>>, Problem> {
+) -> Result<Json<Page<LockBody>>, HttpError> {
     let after = parameters.cursor()?;
     let query = LocksQuery {
         list: parameters.query(after.as_ref())?,
@@ -98,9 +98,9 @@ pub(super) struct LockParameters {
 pub(super) async fn get(
     cluster: VisibleCluster,
     Query(LockParameters { path, at }): Query<LockParameters>,
-) -> Result<Json<LockBody>, Problem> {
+) -> Result<Json<LockBody>, HttpError> {
     let path = parse_path(&path)?;
-    let no_lock = || Problem::from(cluster.missing_lock(&path));
+    let no_lock = || HttpError::from(cluster.missing_lock(&path));
 
     // Don't query watches unless the path is a lock.
     if !cluster.revision_at(at).await?.get(&IsLockQuery(&path)) {
@@ -120,6 +120,6 @@ pub(super) async fn get(
 pub(super) async fn deadlocks(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,
-) -> Result<Json<Vec<Deadlock>>, Problem> {
+) -> Result<Json<Vec<Deadlock>>, HttpError> {
     Ok(Json(cluster.revision_at(at).await?.get(&DeadlocksQuery)))
 }

@@ -19,7 +19,7 @@ use zooscope_protocol::fact::Verbatim;
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
-use super::{Problem, health};
+use super::{HttpError, health};
 use crate::access::oidc::{Callback, Error, Provider};
 use crate::access::{Principal, SessionKey, authenticator};
 use crate::app::App;
@@ -42,7 +42,7 @@ pub(super) async fn sign_in(
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     headers: HeaderMap,
     Body(LoginRequest { user, password }): Body<LoginRequest>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     match app
         .authenticator
         .sign_in(&user, Zeroizing::new(password), address)
@@ -82,7 +82,7 @@ async fn start_session(
     app: &App,
     headers: &HeaderMap,
     principal: Principal,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let (cookie, principal) =
         create_session(app, headers, principal).ok_or(SignInRefusal::ReloadedDuringSignIn)?;
     let body = health::current_session(State(app.clone()), principal).await;
@@ -176,7 +176,7 @@ pub(super) async fn step_up(
     principal: Principal,
     headers: HeaderMap,
     Body(StepUpRequest { password }): Body<StepUpRequest>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     if principal.session.is_none() || principal.mode != AuthMode::Static {
         let refusal = match principal.mode {
             AuthMode::Oidc => SignInRefusal::StepUpAtProvider,
@@ -209,7 +209,7 @@ pub(super) async fn step_up(
     }
 }
 
-fn oidc_provider(app: &App) -> Result<&Provider, Problem> {
+fn oidc_provider(app: &App) -> Result<&Provider, HttpError> {
     let provider = app.authenticator.provider.as_ref();
     Ok(provider.ok_or(SignInRefusal::NoProvider)?)
 }
@@ -227,7 +227,7 @@ pub(super) async fn oidc_start(
     State(app): State<App>,
     Extension(RequestIdentity { address, principal }): Extension<RequestIdentity>,
     Query(StartQuery { back, again }): Query<StartQuery>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let provider = oidc_provider(&app)?;
     let Ok(step_up_subject) = again
         .then(|| principal.map(|principal| principal.subject))
@@ -258,7 +258,7 @@ pub(super) async fn oidc_callback(
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     headers: HeaderMap,
     Query(callback): Query<Callback>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let provider = oidc_provider(&app)?;
     let cookie = authenticator::cookie_value(&headers, &app.authenticator.cookies.oidc_name());
     let (principal, back) = match provider.finish_login(callback, cookie, address).await {
@@ -286,7 +286,7 @@ pub(super) async fn oidc_backchannel(
     State(app): State<App>,
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     form: Result<Form<LogoutForm>, FormRejection>,
-) -> Result<StatusCode, Problem> {
+) -> Result<StatusCode, HttpError> {
     let provider = oidc_provider(&app)?;
     let Ok(Form(LogoutForm { logout_token })) = form else {
         return Err(SignInRefusal::LogoutTokenMissing.into());
@@ -377,7 +377,7 @@ pub(super) async fn end_session(
     State(app): State<App>,
     principal: Principal,
     Path(id): Path<String>,
-) -> Result<StatusCode, Problem> {
+) -> Result<StatusCode, HttpError> {
     if end_own_sessions(&app, &principal, |_, name| name == id).await == 0 {
         return Err(SignInRefusal::NoSuchSignIn.into());
     }

@@ -23,7 +23,7 @@ use zooscope_protocol::view::{
 };
 use zooscope_protocol::{PathPattern, Role, Timestamp};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::accepts;
 use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
@@ -39,7 +39,7 @@ pub(super) async fn viewer_metrics(
     app: State<App>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     metrics(app, Principal::loopback(peer.ip(), Role::Viewer), headers).await
 }
 
@@ -47,9 +47,9 @@ pub(super) async fn metrics(
     State(app): State<App>,
     principal: Principal,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let text = render(&app, &principal)
-        .map_err(|error| Problem::log("cannot render the metrics", &error))?;
+        .map_err(|error| HttpError::log("cannot render the metrics", &error))?;
     let (content_type, text) = if accepts(&headers, "application/openmetrics-text") {
         (
             "application/openmetrics-text; version=1.0.0; charset=utf-8",

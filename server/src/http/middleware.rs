@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 use zooscope_protocol::{AuthMode, Refusal, api};
 
-use super::Problem;
+use super::HttpError;
 use crate::access::{Principal, single_header};
 use crate::app::App;
 
@@ -42,7 +42,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         .copied()
     else {
         tracing::error!("a request has no client address");
-        return Problem::internal().into_response();
+        return HttpError::internal().into_response();
     };
 
     let peer = peer.ip().to_canonical();
@@ -54,7 +54,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         && authenticator.mode != AuthMode::Key
         && !authenticator.is_trusted_proxy(peer)
     {
-        return Problem::from(OriginRefusal::Unencrypted).into_response();
+        return HttpError::from(OriginRefusal::Unencrypted).into_response();
     }
 
     let headers = request.headers();
@@ -123,7 +123,7 @@ fn check_request(
     allowed_hosts: Option<&[String]>,
     uses_tls: bool,
     request: &Request,
-) -> Result<(), Problem> {
+) -> Result<(), HttpError> {
     let headers = request.headers();
     let Some(host) = single_header(headers, header::HOST) else {
         return Err(OriginRefusal::HostMissing.into());

@@ -10,7 +10,7 @@ use zooscope_protocol::{AuthMode, Refusal};
 
 use super::extractors::accepts;
 use super::middleware::RequestIdentity;
-use super::{Problem, login};
+use super::{HttpError, login};
 use crate::app::App;
 
 pub(super) async fn require_key(
@@ -44,7 +44,7 @@ pub(super) async fn require_key(
         if accepts(headers, "text/html") {
             (StatusCode::UNAUTHORIZED, refusal.to_string()).into_response()
         } else {
-            Problem::from(refusal).into_response()
+            HttpError::from(refusal).into_response()
         }
     })
 }

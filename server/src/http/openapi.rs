@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Body, Query};
 use crate::VERSION;
 use crate::access::Principal;
@@ -249,7 +249,7 @@ impl Route {
         let name = path
             .trim_start_matches("/clusters/{cluster}")
             .replace(['/', '-', '.'], "_");
-        let problem = json!({"application/problem+json": {"schema": schemas.subschema_for::<api::Problem>()}});
+        let problem = json!({"application/problem+json": {"schema": schemas.subschema_for::<api::ErrorResponse>()}});
         let fields = json!({
             "operationId": format!("{}{}", method.name(), name.replace('{', "by_").replace('}', "")),
             "summary": summary,
@@ -369,7 +369,7 @@ impl Describe for StatusCode {
     }
 }
 
-impl<T: Describe> Describe for Result<T, Problem> {
+impl<T: Describe> Describe for Result<T, HttpError> {
     fn describe(operation: &mut Operation<'_>) {
         T::describe(operation);
     }

@@ -12,7 +12,7 @@ use zooscope_protocol::operation::{
     ApprovalDecision, ApprovalRequired, Operation, OperationBody, OperationPlanBody, PlanRequest,
 };
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query, parse_limit};
 use crate::actions::{ActionContext, ExecuteError, Verdict};
 use crate::app::App;
@@ -43,7 +43,7 @@ pub(super) struct ChangeQuery {
 pub(super) async fn create(
     context: ActionContext,
     Body(request): Body<PlanRequest, MAX_LONG_BODY_BYTES>,
-) -> Result<Json<OperationPlanBody>, Problem> {
+) -> Result<Json<OperationPlanBody>, HttpError> {
     Ok(Json(context.plan(request).await?))
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn get(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Query(query): Query<ResultsQuery>,
-) -> Result<Json<OperationBody>, Problem> {
+) -> Result<Json<OperationBody>, HttpError> {
     let after = query.after.unwrap_or(0) as usize;
     let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
 
@@ -66,7 +66,7 @@ pub(super) async fn changes(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Query(query): Query<ResultsQuery>,
-) -> Result<Json<PlannedChanges>, Problem> {
+) -> Result<Json<PlannedChanges>, HttpError> {
     let after = query.after.unwrap_or(0) as usize;
     let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
 
@@ -77,7 +77,7 @@ pub(super) async fn change(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Query(ChangeQuery { index }): Query<ChangeQuery>,
-) -> Result<Json<ChangeContent>, Problem> {
+) -> Result<Json<ChangeContent>, HttpError> {
     Ok(Json(context.change_content(&id, index as usize).await?))
 }
 
@@ -87,18 +87,18 @@ pub(super) async fn execute(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Body(request): Body<ExecuteRequest>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let execution = async move { context.execute(&id, &request).await };
     let result = app.tasks.spawn(execution).await;
 
-    match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
+    match result.map_err(|error| HttpError::log("an execution failed unexpectedly", &error))? {
         Ok(body) => Ok(Json(body).into_response()),
         Err(ExecuteError::AwaitsApproval(approval)) => {
             let approval = *approval;
             Ok((StatusCode::ACCEPTED, Json(ApprovalRequired { approval })).into_response())
         }
         Err(ExecuteError::Refused(refusal)) => Err(refusal.into()),
-        Err(ExecuteError::PlanChanged(plan)) => Err(Problem::plan_changed(*plan)),
+        Err(ExecuteError::PlanChanged(plan)) => Err(HttpError::plan_changed(*plan)),
     }
 }
 
@@ -106,7 +106,7 @@ pub(super) async fn approve(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Body(decision): Body<ApprovalDecision>,
-) -> Result<Json<Operation>, Problem> {
+) -> Result<Json<Operation>, HttpError> {
     Ok(Json(
         context.decide(&id, Verdict::Approve, &decision).await?,
     ))
@@ -116,13 +116,13 @@ pub(super) async fn reject(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
     Body(decision): Body<ApprovalDecision>,
-) -> Result<Json<Operation>, Problem> {
+) -> Result<Json<Operation>, HttpError> {
     Ok(Json(context.decide(&id, Verdict::Reject, &decision).await?))
 }
 
 pub(super) async fn stop(
     context: ActionContext,
     Path(Id { id }): Path<Id>,
-) -> Result<Json<Operation>, Problem> {
+) -> Result<Json<Operation>, HttpError> {
     Ok(Json(context.stop(&id).await?))
 }

@@ -15,7 +15,7 @@ use zooscope_protocol::{FindingCode, Severity, Timestamp};
 
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use super::incidents::with_actions;
-use super::{Problem, report};
+use super::{HttpError, report};
 use crate::access::Permission;
 use crate::app::{ClusterContext, VisibleCluster};
 
@@ -45,7 +45,7 @@ pub(super) struct ProblemParameters {
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(query): Query<ProblemsParameters>,
-) -> Result<Json<ProblemList>, Problem> {
+) -> Result<Json<ProblemList>, HttpError> {
     let path = query.path.as_deref().map(parse_path).transpose()?;
     let limit = parse_limit(query.limit, 100)?;
     let filter = ProblemFilter {
@@ -65,7 +65,7 @@ pub(super) async fn get(
     context: ClusterContext,
     Query(ProblemParameters { key, at }): Query<ProblemParameters>,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let problems = context.visible().problems_at(at).await;
     let history = problems.find(&ProblemKey(key));
     let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
@@ -85,7 +85,7 @@ pub(super) async fn get(
 pub(super) async fn dismiss(
     context: ClusterContext,
     Body(DismissRequest { path }): Body<DismissRequest>,
-) -> Result<StatusCode, Problem> {
+) -> Result<StatusCode, HttpError> {
     let ClusterContext { app, principal, .. } = &context;
     let cluster = context.name();
     let allowed = app

@@ -8,14 +8,14 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::{ItemStart, QueueQuery};
 use zooscope_protocol::{Item, Timestamp, ZnodePath};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{PathAtQuery, Query, VisibleCluster, parse_limit, parse_path};
 use super::locks::{ListParameters, page_body};
 
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(parameters): Query<ListParameters<QueueSort>>,
-) -> Result<Json<Page<QueueBody>>, Problem> {
+) -> Result<Json<Page<QueueBody>>, HttpError> {
     let after = parameters.cursor()?;
     let query = parameters.query(after.as_ref())?;
 
@@ -31,7 +31,7 @@ pub(super) async fn list(
 pub(super) async fn get(
     cluster: VisibleCluster,
     Query(PathAtQuery { path, at }): Query<PathAtQuery>,
-) -> Result<Json<QueueBody>, Problem> {
+) -> Result<Json<QueueBody>, HttpError> {
     let path = parse_path(&path)?;
     let cluster = cluster.at(at, None).await?;
     let detail = cluster.revision().get(&QueueQuery {
@@ -57,7 +57,7 @@ pub(super) struct ItemsParameters {
 pub(super) async fn items(
     cluster: VisibleCluster,
     Query(query): Query<ItemsParameters>,
-) -> Result<Json<Page<Item>>, Problem> {
+) -> Result<Json<Page<Item>>, HttpError> {
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 100)?;
     let start = query
@@ -90,6 +90,6 @@ pub(super) async fn items(
     }))
 }
 
-fn no_queue(cluster: &VisibleCluster, path: &ZnodePath) -> Problem {
+fn no_queue(cluster: &VisibleCluster, path: &ZnodePath) -> HttpError {
     cluster.missing_queue(path).into()
 }

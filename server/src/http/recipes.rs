@@ -10,7 +10,7 @@ use zooscope_protocol::api::{AuditDetail, AuditKind, RecipesBody};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::recipe::RecipeTrial;
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::Body;
 use crate::access::{Permission, Principal};
 use crate::app::{App, ClusterContext};
@@ -43,7 +43,7 @@ fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
 pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,
-) -> Result<Json<RecipeTrial>, Problem> {
+) -> Result<Json<RecipeTrial>, HttpError> {
     context.app.authorizer.check_at(
         &context.principal,
         Permission::TryRecipe,
@@ -65,7 +65,7 @@ pub(super) async fn try_out(
 }
 
 /// Checks a declaration, and returns its text for a configuration file.
-fn validate(declaration: &Declaration) -> Result<String, Problem> {
+fn validate(declaration: &Declaration) -> Result<String, HttpError> {
     let toml = to_toml(vec![declaration.clone()]).map_err(|error| internal_error(&error))?;
     DeclaredRecipe::new(declaration.clone()).map_err(bad_recipe)?;
     Ok(toml)
@@ -76,7 +76,7 @@ pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
     Body(declaration): Body<Declaration>,
-) -> Result<Json<RecipesBody>, Problem> {
+) -> Result<Json<RecipesBody>, HttpError> {
     let toml = validate(&declaration)?;
     let detail = AuditDetail::RecipeSaved {
         name: Verbatim::new(&declaration.name),
@@ -91,7 +91,7 @@ pub(super) async fn replace(
     principal: Principal,
     Path(name): Path<String>,
     Body(declaration): Body<Declaration>,
-) -> Result<Json<RecipesBody>, Problem> {
+) -> Result<Json<RecipesBody>, HttpError> {
     let toml = validate(&declaration)?;
     let detail = AuditDetail::RecipeChanged {
         name: Verbatim::new(&name),
@@ -107,7 +107,7 @@ pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
-) -> Result<Json<RecipesBody>, Problem> {
+) -> Result<Json<RecipesBody>, HttpError> {
     let detail = AuditDetail::RecipeDeleted {
         name: Verbatim::new(&name),
     };
@@ -123,7 +123,7 @@ async fn change(
     principal: &Principal,
     detail: AuditDetail,
     change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
-) -> Result<Json<RecipesBody>, Problem> {
+) -> Result<Json<RecipesBody>, HttpError> {
     app.authorize_change(principal, Permission::DeclareRecipe, AuditKind::Recipe)
         .await?;
     let event = app
@@ -140,11 +140,11 @@ async fn change(
         .await;
     changed.map_err(|error| match error {
         ChangeError::Invalid(DeclarationError::NameTaken) => {
-            Problem::from(RequestRefusal::RecipeNameTaken)
+            HttpError::from(RequestRefusal::RecipeNameTaken)
         }
         ChangeError::Invalid(error) => bad_recipe(error),
-        ChangeError::Unknown => Problem::from(ReadRefusal::NoSuchRecipe),
-        ChangeError::Configured => Problem::from(RequestRefusal::RecipeInConfiguration),
+        ChangeError::Unknown => HttpError::from(ReadRefusal::NoSuchRecipe),
+        ChangeError::Configured => HttpError::from(RequestRefusal::RecipeInConfiguration),
         ChangeError::File(error) => internal_error(&error),
     })?;
 
@@ -152,13 +152,13 @@ async fn change(
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
-fn bad_recipe(error: DeclarationError) -> Problem {
-    Problem::from(RequestRefusal::InvalidRecipe {
+fn bad_recipe(error: DeclarationError) -> HttpError {
+    HttpError::from(RequestRefusal::InvalidRecipe {
         key: Verbatim::new(error.key()),
         error: Verbatim::new(error.to_string()),
     })
 }
 
-fn internal_error(error: &dyn std::error::Error) -> Problem {
-    Problem::log("cannot process recipes", error)
+fn internal_error(error: &dyn std::error::Error) -> HttpError {
+    HttpError::log("cannot process recipes", error)
 }

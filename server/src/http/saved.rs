@@ -11,7 +11,7 @@ use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::api::{AuditEntry, AuditKind};
 use zooscope_protocol::{Role, ZnodePath};
 
-use super::Problem;
+use super::HttpError;
 use super::audit::read_error;
 use super::export::{acquire_permit, check_same_site, download, start_file};
 use super::extractors::Query;
@@ -38,7 +38,7 @@ pub(super) async fn saved(
     context: ClusterContext,
     headers: HeaderMap,
     Query(query): Query<SavedQuery>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     check_same_site(&headers)?;
     if context.principal.role < Role::Admin {
         return Err(FileRefusal::DownloadNeedsAdmin.into());
@@ -75,7 +75,7 @@ pub(super) async fn saved(
     let file = tokio::task::spawn_blocking(move || tree.write(file)).await;
     let file = file
         .unwrap_or_else(|error| Err(error.into()))
-        .map_err(|error| Problem::log("cannot export saved znodes", &error))?;
+        .map_err(|error| HttpError::log("cannot export saved znodes", &error))?;
     Ok(download(&header, is_incomplete, file.into()))
 }
 
@@ -83,7 +83,7 @@ pub(super) async fn saved(
 async fn transactions(
     context: &ClusterContext,
     query: SavedQuery,
-) -> Result<Vec<AuditEntry>, Problem> {
+) -> Result<Vec<AuditEntry>, HttpError> {
     let audit = &context.app.audit;
     let entries = match (query.audit_id, query.job) {
         (Some(audit_id), None) => {

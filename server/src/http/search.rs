@@ -13,7 +13,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, bad_path, parse_limit};
 use crate::app::ClusterContext;
 
@@ -34,7 +34,7 @@ pub(super) struct SearchParameters {
 pub(super) async fn search(
     context: ClusterContext,
     Query(parameters): Query<SearchParameters>,
-) -> Result<Json<SearchPage>, Problem> {
+) -> Result<Json<SearchPage>, HttpError> {
     let limit = parse_limit(parameters.limit, 100)?;
     let after = parameters.after.as_deref().map(ZnodePath::parse);
     let after = after.transpose().map_err(bad_path)?;
@@ -81,5 +81,5 @@ pub(super) async fn search(
 
     search
         .await
-        .map_err(|error| Problem::log("a search crashed", &error))?
+        .map_err(|error| HttpError::log("a search crashed", &error))?
 }

@@ -12,7 +12,7 @@ use zooscope_protocol::view::{
 };
 use zooscope_protocol::{FindingCode, SessionId, Timestamp};
 
-use super::Problem;
+use super::HttpError;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -28,7 +28,7 @@ pub(super) struct ListParameters {
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(ListParameters { q, limit, at }): Query<ListParameters>,
-) -> Result<Json<Vec<ClientSessionBody>>, Problem> {
+) -> Result<Json<Vec<ClientSessionBody>>, HttpError> {
     let limit = parse_limit(limit, 500)?;
     let revision = cluster.revision_with_sessions(at).await?;
     let list = revision.get(&SessionsQuery { text: &q, limit });
@@ -49,7 +49,7 @@ pub(super) struct SessionParameters {
 pub(super) async fn get(
     cluster: VisibleCluster,
     Query(SessionParameters { session, at }): Query<SessionParameters>,
-) -> Result<Json<ClientSessionDetail>, Problem> {
+) -> Result<Json<ClientSessionDetail>, HttpError> {
     let session =
         session
             .parse::<SessionId>()
@@ -61,7 +61,7 @@ pub(super) async fn get(
     let revision = cluster.revision_with_sessions(at).await?;
     let detail = revision.get(&SessionQuery(session));
 
-    let unknown = || Problem::from(ReadRefusal::NoSuchSession { session });
+    let unknown = || HttpError::from(ReadRefusal::NoSuchSession { session });
 
     ClientSessionDetail::at(detail, at.unwrap_or_else(|| cluster.now()))
         .map(Json)
@@ -69,7 +69,9 @@ pub(super) async fn get(
 }
 
 /// How each server answered when it was asked for its sessions.
-pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionSource>>, Problem> {
+pub(super) async fn sources(
+    cluster: VisibleCluster,
+) -> Result<Json<Vec<SessionSource>>, HttpError> {
     let revision = cluster.revision_with_sessions(None).await?;
     Ok(Json(revision.get(&SourcesQuery)))
 }
@@ -77,7 +79,7 @@ pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionS
 pub(super) async fn waits(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,
-) -> Result<Json<WaitGraph>, Problem> {
+) -> Result<Json<WaitGraph>, HttpError> {
     let revision = cluster.revision_with_sessions(at).await?;
     Ok(Json(revision.get(&WaitsQuery)))
 }
@@ -94,7 +96,7 @@ pub(super) struct FindingsParameters {
 pub(super) async fn findings(
     cluster: VisibleCluster,
     Query(FindingsParameters { code, limit, at }): Query<FindingsParameters>,
-) -> Result<Json<FindingList>, Problem> {
+) -> Result<Json<FindingList>, HttpError> {
     let limit = parse_limit(limit, 500)?;
     let revision = cluster.revision_at(at).await?;
     Ok(Json(revision.get(&FindingsQuery { code, limit })))

@@ -15,7 +15,7 @@ use zooscope_protocol::view::{ChildPage, ChildPageQuery, WatchersQuery};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{Bytes, ChildRange, Node, Timestamp, ZnodePath};
 
-use super::Problem;
+use super::HttpError;
 use super::download::file_headers;
 use super::extractors::{PathAtQuery, Query, VisibleCluster, parse_limit, parse_path};
 
@@ -35,7 +35,7 @@ pub(super) struct NodeParameters {
 pub(super) async fn node(
     cluster: VisibleCluster,
     Query(NodeParameters { path, bytes, at }): Query<NodeParameters>,
-) -> Result<Json<NodeBody>, Problem> {
+) -> Result<Json<NodeBody>, HttpError> {
     let path = parse_path(&path)?;
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
     if bytes > MAX_DATA_BYTES {
@@ -61,7 +61,7 @@ pub(super) async fn data(
     cluster: VisibleCluster,
     headers: HeaderMap,
     Query(PathAtQuery { path, at }): Query<PathAtQuery>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     let path = parse_path(&path)?;
     let cluster = cluster.at(at, None).await?;
     let mut node = read_node(&cluster, &path).await?;
@@ -75,7 +75,7 @@ pub(super) async fn data(
     if node.truncated {
         // The read failed, and the mirror has only the start of the data. A second one succeeds or tells why.
         let read = cluster.read_data(&path).await;
-        let (data, stat) = read.map_err(|error| Problem::read_failed(&error))?;
+        let (data, stat) = read.map_err(|error| HttpError::read_failed(&error))?;
         node.data = Bytes(data.unwrap_or_default());
         node.stat = stat;
     }
@@ -95,7 +95,7 @@ pub(super) async fn data(
 pub(super) async fn values(
     cluster: VisibleCluster,
     Query(PathAtQuery { path, at }): Query<PathAtQuery>,
-) -> Result<Json<Vec<ZnodeValue>>, Problem> {
+) -> Result<Json<Vec<ZnodeValue>>, HttpError> {
     let path = parse_path(&path)?;
     let cluster = cluster.at(at, None).await?;
     let revision = cluster.revision();
@@ -121,16 +121,16 @@ pub(super) async fn values(
     ))
 }
 
-fn masked(path: &ZnodePath) -> Problem {
-    Problem::from(ReadRefusal::DataMasked {
+fn masked(path: &ZnodePath) -> HttpError {
+    HttpError::from(ReadRefusal::DataMasked {
         path: Verbatim::new(path.as_str()),
     })
 }
 
-async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, Problem> {
+async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, HttpError> {
     cluster.read_node(path).await.map_err(|error| match error {
         Error::NoNode => no_node(path),
-        error => Problem::read_failed(&error),
+        error => HttpError::read_failed(&error),
     })
 }
 
@@ -152,7 +152,7 @@ pub(super) struct ChildrenParameters {
 pub(super) async fn children(
     cluster: VisibleCluster,
     Query(query): Query<ChildrenParameters>,
-) -> Result<Json<ChildrenBody>, Problem> {
+) -> Result<Json<ChildrenBody>, HttpError> {
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 500)? as u32;
     let cluster = cluster.at(query.at, None).await?;
@@ -195,8 +195,8 @@ pub(super) async fn children(
     }))
 }
 
-pub(super) fn no_node(path: &ZnodePath) -> Problem {
-    Problem::from(ReadRefusal::NoSuchZnode {
+pub(super) fn no_node(path: &ZnodePath) -> HttpError {
+    HttpError::from(ReadRefusal::NoSuchZnode {
         path: Verbatim::new(path.as_str()),
     })
 }

@@ -13,7 +13,7 @@ use zooscope_protocol::Role;
 use zooscope_protocol::action::refusal::{FileRefusal, RequestRefusal};
 use zooscope_protocol::compare::Upload;
 
-use super::Problem;
+use super::HttpError;
 use crate::access::Permission;
 use crate::app::ClusterContext;
 use crate::tree_file::MAX_FILE_BYTES;
@@ -31,7 +31,7 @@ struct ChunkReader {
 pub(super) async fn create(
     context: ClusterContext,
     request: Request,
-) -> Result<Json<Upload>, Problem> {
+) -> Result<Json<Upload>, HttpError> {
     let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
     let reader = ChunkReader {
         chunks,
@@ -48,7 +48,7 @@ pub(super) async fn create(
     upload.map(Json)
 }
 
-async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, Problem> {
+async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, HttpError> {
     let role = context.principal.role;
     let policy = context.app.authorizer.policy();
     if role < Role::Operator && !policy.allows_anywhere(role, Permission::Create, context.name()) {
@@ -65,7 +65,7 @@ async fn store(context: ClusterContext, reader: ChunkReader) -> Result<Upload, P
     });
     let upload = upload
         .await
-        .map_err(|error| Problem::log("cannot read an upload", &error))?;
+        .map_err(|error| HttpError::log("cannot read an upload", &error))?;
 
     Ok(upload?)
 }

@@ -63,7 +63,7 @@ impl Freshness {
 /// An error (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Problem {
+pub struct ErrorResponse {
     /// The HTTP status.
     pub status: u16,
     /// The name of the HTTP status.

@@ -15,7 +15,7 @@ use crate::access::Principal;
 use crate::app::App;
 use crate::audit::{AuditError, Filter};
 use crate::clock;
-use crate::http::Problem;
+use crate::http::HttpError;
 use crate::http::download::file_headers;
 use crate::http::extractors::Query;
 
@@ -105,7 +105,7 @@ pub(in crate::http) async fn export(
     State(app): State<App>,
     principal: Principal,
     Query(query): Query<AuditQuery>,
-) -> Result<Response, Problem> {
+) -> Result<Response, HttpError> {
     if query.after.is_some() || query.limit.is_some() {
         return Err(RequestRefusal::PagedExport.into());
     }

@@ -1,4 +1,4 @@
-//! Errors as RFC 9457 problems, each with a stable code.
+//! Errors in the format of RFC 9457, each with a stable code.
 
 use axum::Json;
 use axum::http::{StatusCode, header};
@@ -12,12 +12,12 @@ use crate::app::read_refusal;
 
 /// An error response. Its detail says what the user can do.
 #[derive(Debug)]
-pub struct Problem {
+pub struct HttpError {
     refusal: Refusal,
     plan: Option<Box<Plan>>,
 }
 
-impl Problem {
+impl HttpError {
     /// A failure of the server whose cause has been logged.
     pub fn internal() -> Self {
         RequestRefusal::InternalError.into()
@@ -43,7 +43,7 @@ impl Problem {
     }
 }
 
-impl<R: Into<Refusal>> From<R> for Problem {
+impl<R: Into<Refusal>> From<R> for HttpError {
     fn from(refusal: R) -> Self {
         Self {
             refusal: refusal.into(),
@@ -113,10 +113,10 @@ fn status(code: RefusalCode) -> StatusCode {
     }
 }
 
-impl IntoResponse for Problem {
+impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let status = status(self.refusal.code);
-        let body = api::Problem {
+        let body = api::ErrorResponse {
             status: status.as_u16(),
             title: status.canonical_reason().unwrap_or_default().to_owned(),
             detail: self.refusal.to_string(),
