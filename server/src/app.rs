@@ -300,13 +300,13 @@ impl VisibleCluster {
     /// How certain the moment of [`Self::revision`] is. `None` unless the cluster shows a data directory.
     pub fn certainty(&self) -> Option<Certainty> {
         let (files, position) = self.files()?;
-        Some(files.history().certainty(position))
+        Some(files.directory().certainty(position))
     }
 
     /// The last transaction of [`Self::revision`]. `None` unless the cluster shows a data directory.
     pub fn shown_zxid(&self) -> Option<zooscope_protocol::Zxid> {
         let (files, position) = self.files()?;
-        Some(files.history().step(position).zxid)
+        Some(files.directory().step(position).zxid)
     }
 
     /// The revision at a time in the past, or the newest one.

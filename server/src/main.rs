@@ -377,8 +377,8 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
         ..config::Flags::default()
     })?;
 
-    let history = zooscope::open::load(&flags.folders)?;
-    print(history.summary().sentences().join("\n") + "\n")?;
+    let directory = zooscope::open::load(&flags.folders)?;
+    print(directory.summary().sentences().join("\n") + "\n")?;
 
     // The recording has the data of locks and queues.
     let folder = tempfile::Builder::new()
@@ -391,9 +391,9 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
 
     let files = Files {
         now: None,
-        from: history.first_with_tree(),
-        until: history.last(),
-        history,
+        from: directory.first_with_tree(),
+        until: directory.last(),
+        directory,
     };
     block_on(serve_files(config, files))
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use zooscope_replay::{DataDirectory, FindError, History, LoadError};
+use zooscope_replay::{DataDirectory, DirectoryListing, FindError, LoadError};
 
 /// The name of the only cluster of a console that shows files.
 pub const CLUSTER: &str = "files";
@@ -22,10 +22,10 @@ pub enum OpenError {
 ///
 /// # Errors
 /// If a folder is no data directory, or none of its files can be used.
-pub fn load(folders: &[PathBuf]) -> Result<Arc<History>, OpenError> {
-    let directory = DataDirectory::find(folders)?;
-    let history = History::load(&directory, progress_bar("Replaying the logs"))?;
-    Ok(Arc::new(history))
+pub fn load(folders: &[PathBuf]) -> Result<Arc<DataDirectory>, OpenError> {
+    let listing = DirectoryListing::find(folders)?;
+    let directory = DataDirectory::load(&listing, progress_bar("Replaying the logs"))?;
+    Ok(Arc::new(directory))
 }
 
 /// The returned function takes the finished and the total work. The bar disappears when it is dropped.

@@ -51,7 +51,7 @@ impl VisibleCluster {
 
         let files = self.reader().ok_or(ReadRefusal::TreeNotRecorded)?.clone();
         let position = locate(&files, at, zxid)?;
-        let time = at.unwrap_or_else(|| files.history().step(position).time);
+        let time = at.unwrap_or_else(|| files.directory().step(position).time);
 
         let pinning = tokio::task::spawn_blocking(move || {
             let revision = self.revision_of(&files, position);
@@ -82,20 +82,20 @@ impl VisibleCluster {
     ) -> Option<(LogMoment, Certainty)> {
         let files = self.reader()?;
         let position = locate(files, at, zxid).ok()?;
-        let step = files.history().step(position);
+        let step = files.directory().step(position);
         let moment = LogMoment {
             zxid: step.zxid,
             time: step.time,
         };
 
-        Some((moment, files.history().certainty(position)))
+        Some((moment, files.directory().certainty(position)))
     }
 
     /// # Errors
     /// For a running cluster.
     pub fn files_summary(&self) -> Result<FilesSummary, ReadRefusal> {
         let files = self.reader().ok_or(ReadRefusal::NoFiles)?;
-        Ok(files.history().summary().clone())
+        Ok(files.directory().summary().clone())
     }
 
     /// At least `limit` changes if there are so many, the newest first. Blocks.
@@ -108,9 +108,9 @@ impl VisibleCluster {
         limit: usize,
     ) -> Result<ChangePage, ReadRefusal> {
         let (files, end) = self.files().ok_or(ReadRefusal::NoFiles)?;
-        let history = files.history();
+        let directory = files.directory();
         let until = match selection.before {
-            Some(before) => history.at_zxid(Zxid(before.0.saturating_sub(1))),
+            Some(before) => directory.at_zxid(Zxid(before.0.saturating_sub(1))),
             None => Some(end),
         };
 
@@ -126,7 +126,7 @@ impl VisibleCluster {
             from: None,
             until: Some(until.min(end)),
         };
-        let visible = history
+        let visible = directory
             .changes(&filter)
             .filter(|change| self.visibility.can_see(change.path));
 
@@ -137,7 +137,7 @@ impl VisibleCluster {
                 break;
             }
 
-            let time = history.step(change.position).time;
+            let time = directory.step(change.position).time;
             page.items.push(self.redacted_change(&change, time));
         }
 
@@ -151,7 +151,7 @@ impl VisibleCluster {
     /// For a running cluster.
     pub fn totals(&self, by: TotalsBy, depth: usize) -> Result<Vec<Total>, ReadRefusal> {
         let (files, end) = self.files().ok_or(ReadRefusal::NoFiles)?;
-        let history = files.history();
+        let directory = files.directory();
         let filter = ChangeFilter {
             until: Some(end),
             ..ChangeFilter::default()
@@ -161,7 +161,7 @@ impl VisibleCluster {
             TotalsBy::Path => GroupBy::Path { depth },
             TotalsBy::Session => GroupBy::Session,
             TotalsBy::Error => {
-                let failures = history.failures(&filter).into_iter();
+                let failures = directory.failures(&filter).into_iter();
                 let totals = failures.map(|(code, count)| Total {
                     error: Some(code),
                     writes: count,
@@ -172,7 +172,7 @@ impl VisibleCluster {
         };
 
         let is_visible = |path: &ZnodePath| self.visibility.can_see(path);
-        let sums = history.totals(&filter, group, is_visible).into_iter();
+        let sums = directory.totals(&filter, group, is_visible).into_iter();
         let totals = sums.map(|sum| Total {
             path: sum.path,
             session: sum.session,
@@ -251,7 +251,7 @@ impl VisibleCluster {
             until: Some(files.until()),
             ..ChangeFilter::default()
         };
-        let creation = files.history().changes(&filter).find(|change| {
+        let creation = files.directory().changes(&filter).find(|change| {
             matches!(change.kind, Effect::Created)
                 && change.ephemeral_owner.is_some()
                 && self.visibility.can_see_data(change.path)
@@ -281,9 +281,9 @@ fn locate(
         .into());
     }
 
-    let history = files.history();
-    let last = history.step(files.until()).zxid;
-    history
+    let directory = files.directory();
+    let last = directory.step(files.until()).zxid;
+    directory
         .at_zxid(zxid)
         .filter(|position| zxid <= last && *position >= files.from())
         .map(|position| position.min(files.until()))

@@ -9,7 +9,7 @@ use zooscope_cluster::Files;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::files::{Certainty, FilesSummary};
 use zooscope_protocol::wording::Wording as _;
-use zooscope_replay::{History, Position};
+use zooscope_replay::{DataDirectory, Position};
 
 use super::moment::Moment;
 use super::{Failure, one_line};
@@ -35,26 +35,26 @@ pub(super) enum Lookback {
     All,
 }
 
-pub(super) struct LoadedFiles(Arc<History>);
+pub(super) struct LoadedFiles(Arc<DataDirectory>);
 
 impl FilesFlags {
     /// Warns about damaged files, and about gaps, in which holds may be missing.
     pub(super) async fn load(&self) -> Result<LoadedFiles, Failure> {
         let folders = self.from.clone();
-        let history = tokio::task::spawn_blocking(move || zooscope::open::load(&folders))
+        let directory = tokio::task::spawn_blocking(move || zooscope::open::load(&folders))
             .await
             .context("cannot read the files")??;
 
-        for damage in &history.summary().damage {
+        for damage in &directory.summary().damage {
             note!("Warning: {}", one_line(&damage.sentence()));
         }
 
-        let uncertain = history.summary().uncertain.iter();
+        let uncertain = directory.summary().uncertain.iter();
         for gap in uncertain.filter(|range| range.certainty == Certainty::Gap) {
             note!("Warning: {}", gap.sentence());
         }
 
-        Ok(LoadedFiles(history))
+        Ok(LoadedFiles(directory))
     }
 
     /// For commands that know the past only from files.
@@ -78,7 +78,7 @@ impl LoadedFiles {
         };
 
         Ok(Files {
-            history: self.0.clone(),
+            directory: self.0.clone(),
             from: wanted.max(self.0.first_with_tree()).min(until),
             until,
             now,

@@ -15,7 +15,7 @@ use zooscope_model::{Record, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Bytes, ClusterStatus, Node, Refusal, Timestamp, ZnodePath};
-use zooscope_replay::{History, Position};
+use zooscope_replay::{DataDirectory, Position};
 
 use self::replay::{Checkpoints, Replay, Timeline, to_record};
 use crate::replay_recorder::ReplayRecorder;
@@ -25,7 +25,7 @@ pub(crate) use replay::Observer;
 /// The part of a data directory that a cluster shows.
 #[derive(Debug, Clone)]
 pub struct Files {
-    pub history: Arc<History>,
+    pub directory: Arc<DataDirectory>,
     /// Timelines and incidents begin here, or with the first tree if that is later.
     pub from: Position,
     /// The present of the cluster.
@@ -85,8 +85,8 @@ impl FilesReader {
     }
 
     /// It also has the transactions before [`Self::from`] and after [`Self::until`].
-    pub fn history(&self) -> &Arc<History> {
-        &self.timeline.history
+    pub fn directory(&self) -> &Arc<DataDirectory> {
+        &self.timeline.directory
     }
 
     /// The first moment of the cluster.
@@ -120,7 +120,7 @@ impl FilesReader {
         }
 
         let since = self.start();
-        let position = self.history().at_time(at).filter(|_| at >= since);
+        let position = self.directory().at_time(at).filter(|_| at >= since);
         let position = position.ok_or(ReadRefusal::BeforeRecording { since })?;
         Ok(position.clamp(self.from(), self.until()))
     }
@@ -144,7 +144,7 @@ impl FilesReader {
         };
 
         let mut replay = checkpoints.before(timeline, position);
-        while replay.position() < position.min(timeline.history.last()) {
+        while replay.position() < position.min(timeline.directory.last()) {
             let Ok(()) = replay.step(timeline, &mut ());
         }
         let Ok(()) = replay.stop_at(timeline, at, &mut ());
@@ -157,7 +157,7 @@ impl FilesReader {
 
     /// A znode with its whole data and its ACL, without its recipe. `None` if it does not exist after that transaction.
     pub fn node(&self, path: &ZnodePath, position: Position) -> Option<Node> {
-        let znode = self.history().state_at(position).get(path)?;
+        let znode = self.directory().state_at(position).get(path)?;
 
         Some(Node {
             path: path.clone(),
@@ -177,7 +177,7 @@ impl FilesReader {
     pub fn earlier_values(&self, path: &ZnodePath, position: Position) -> Vec<Record> {
         const MAX_VALUES: usize = 1_000;
 
-        let versions = self.history().earlier_versions(path, position);
+        let versions = self.directory().earlier_versions(path, position);
         versions
             .take(MAX_VALUES)
             .map(|znode| to_record(&znode))

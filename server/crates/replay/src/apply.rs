@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use zooscope_protocol::ZnodePath;
 
-use crate::history::StoredChange;
+use crate::data_directory::StoredChange;
 use crate::tree::{AclId, Content, DataSpan, PathId, VersionedTree, is_unlogged};
 use crate::{Acl, DeleteCause, Effect, Operation, Position, StepKind, Transaction};
 

@@ -2,9 +2,9 @@
 
 mod apply;
 mod damage;
-mod directory;
-mod history;
+mod data_directory;
 mod jute;
+mod listing;
 mod load;
 mod log;
 mod query;
@@ -14,8 +14,8 @@ mod transaction;
 mod tree;
 
 pub use damage::{Damage, DamageKind};
-pub use directory::{DataDirectory, DataFile, FindError, LogFile, SnapshotFile};
-pub use history::{Change, DeleteCause, Effect, History, Step, StepKind};
+pub use data_directory::{Change, DataDirectory, DeleteCause, Effect, Step, StepKind};
+pub use listing::{DataFile, DirectoryListing, FindError, LogFile, SnapshotFile};
 pub use load::LoadError;
 pub use query::{ChangeFilter, GroupBy, SubtreeDeletion, Sum};
 pub use snapshot::{Snapshot, SnapshotZnode, StoredStat};

@@ -11,8 +11,8 @@ use crate::apply::{Applier, Fit, step_kind};
 use crate::stream::UNCONFIRMED_SECONDS;
 use crate::tree::is_unlogged;
 use crate::{
-    Damage, DataDirectory, Entry, History, Position, Snapshot, SnapshotFile, Step, StepKind,
-    Transaction, TransactionStream,
+    Damage, DataDirectory, DirectoryListing, Entry, Position, Snapshot, SnapshotFile, Step,
+    StepKind, Transaction, TransactionStream,
 };
 
 /// The number of steps between two reports of progress.
@@ -61,17 +61,17 @@ struct Replay<'a> {
     summary: FilesSummary,
 }
 
-impl History {
+impl DataDirectory {
     /// Replays all files. `progress` gets the bytes of the logs that were read, and their total.
     /// Damage, gaps and wrong digests are in the [summary](Self::summary), and mark the steps that they affect.
     ///
     /// # Errors
     /// If not one transaction or snapshot is intact.
     pub fn load(
-        directory: &DataDirectory,
+        listing: &DirectoryListing,
         progress: impl FnMut(u64, u64),
     ) -> Result<Self, LoadError> {
-        Self::load_since(directory, Zxid(0), progress)
+        Self::load_since(listing, Zxid(0), progress)
     }
 
     /// Like [`Self::load`], without the snapshots before `since` and the transactions up to it.
@@ -79,16 +79,16 @@ impl History {
     /// # Errors
     /// If not one of the remaining transactions or snapshots is intact.
     pub fn load_since(
-        directory: &DataDirectory,
+        listing: &DirectoryListing,
         since: Zxid,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<Self, LoadError> {
-        let snapshots = directory.snapshots();
+        let snapshots = listing.snapshots();
         let skipped = snapshots.partition_point(|file| file.zxid < since);
         let mut replay = Replay::new(&snapshots[skipped..]);
 
-        let total = directory.log_bytes();
-        let mut stream = TransactionStream::open(directory, Zxid(since.0.saturating_add(1)));
+        let total = listing.log_bytes();
+        let mut stream = TransactionStream::open(listing, Zxid(since.0.saturating_add(1)));
         while let Some(entry) = stream.next_entry() {
             match entry {
                 Entry::Transaction(transaction) => replay.transaction(&transaction),
@@ -107,7 +107,7 @@ impl History {
 
         replay.pass_snapshots(None);
         progress(total, total);
-        replay.finish(directory)
+        replay.finish(listing)
     }
 }
 
@@ -390,7 +390,7 @@ impl<'a> Replay<'a> {
         self.steps[..end].partition_point(is_earlier)
     }
 
-    fn finish(mut self, directory: &DataDirectory) -> Result<History, LoadError> {
+    fn finish(mut self, listing: &DirectoryListing) -> Result<DataDirectory, LoadError> {
         self.settle_unchecked_epoch();
         settle_times(&mut self.steps);
         mark_repeated_times(&mut self.steps);
@@ -400,20 +400,20 @@ impl<'a> Replay<'a> {
             return Err(damage.map_or(LoadError::Empty, LoadError::Damaged));
         };
 
-        let folders = directory.folders().iter();
+        let folders = listing.folders().iter();
         let summary = FilesSummary {
             folders: folders.map(|path| path.display().to_string()).collect(),
             first: first.moment(),
             last: last.moment(),
-            snapshots: directory.snapshots().len() as u64,
-            logs: directory.logs().len() as u64,
+            snapshots: listing.snapshots().len() as u64,
+            logs: listing.logs().len() as u64,
             uncertain: uncertain_ranges(&self.steps),
             damage: self.damage.iter().map(Damage::report).collect(),
             clock_steps: clock_steps(&self.steps),
             ..self.summary
         };
         let end = Position(self.steps.len() - 1);
-        Ok(History {
+        Ok(DataDirectory {
             tree: self.applier.tree,
             changes: self.applier.changes,
             first_with_tree: self.first_with_tree.unwrap_or(end),

@@ -1,11 +1,11 @@
-//! Questions about the changes in a [`History`]: lists, totals, and the deletion of a subtree.
+//! Questions about the changes in a [`DataDirectory`]: lists, totals, and the deletion of a subtree.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 use zooscope_protocol::{SessionId, ZnodePath};
 
-use crate::{Change, DeleteCause, Effect, History, Position, StepKind};
+use crate::{Change, DataDirectory, DeleteCause, Effect, Position, StepKind};
 
 /// Deletes that are further apart don't belong to one recursive delete.
 const MAX_DELETE_PAUSE_MS: u64 = 60_000;
@@ -75,7 +75,7 @@ impl Sum {
     }
 }
 
-impl History {
+impl DataDirectory {
     /// Newest first. It scans the changes in the filter's range as it goes.
     pub fn changes<'a>(
         &'a self,

@@ -6,7 +6,7 @@ use std::ops::Range;
 use zooscope_protocol::{SessionId, Timestamp, Zxid};
 
 use crate::damage::{Damage, DamageKind};
-use crate::directory::DataDirectory;
+use crate::listing::DirectoryListing;
 use crate::log::{FIRST_RECORD_OFFSET, LogReader, Record};
 use crate::transaction::Transaction;
 
@@ -41,7 +41,7 @@ pub enum Entry<'a> {
 /// Reads each transaction of a data directory once, in constant memory. It also reads records that a running server appends meanwhile.
 #[derive(Debug)]
 pub struct TransactionStream {
-    directory: DataDirectory,
+    listing: DirectoryListing,
     members: Vec<MemberReader>,
     sequence: Sequence,
 }
@@ -85,11 +85,11 @@ struct MemberReader {
 
 impl TransactionStream {
     /// Begins with the first transaction at or after `from`. No gap is reported before that one.
-    pub fn open(directory: &DataDirectory, from: Zxid) -> Self {
+    pub fn open(listing: &DirectoryListing, from: Zxid) -> Self {
         let mut members = Vec::new();
         let mut start = 0;
 
-        for logs in directory.logs().chunk_by(|a, b| a.member == b.member) {
+        for logs in listing.logs().chunk_by(|a, b| a.member == b.member) {
             // A log is named after its first record.
             let skipped = logs
                 .partition_point(|log| log.zxid <= from)
@@ -114,17 +114,17 @@ impl TransactionStream {
             ..Sequence::default()
         };
         Self {
-            directory: directory.clone(),
+            listing: listing.clone(),
             members,
             sequence,
         }
     }
 
-    /// The progress, out of [`DataDirectory::log_bytes`].
+    /// The progress, out of [`DirectoryListing::log_bytes`].
     pub fn bytes_read(&self) -> u64 {
         let unread = self.members.iter().map(|member| {
             let logs = self
-                .directory
+                .listing
                 .logs()
                 .get(member.cursor.files.clone())
                 .unwrap_or_default();
@@ -133,14 +133,14 @@ impl TransactionStream {
                 .sum::<u64>()
                 .saturating_sub(member.cursor.offset)
         });
-        self.directory.log_bytes().saturating_sub(unread.sum())
+        self.listing.log_bytes().saturating_sub(unread.sum())
     }
 
     /// `None` after the last one.
     pub fn next_entry(&mut self) -> Option<Entry<'_>> {
         loop {
             for member in &mut self.members {
-                if let Err(damage) = member.read_head(&self.directory) {
+                if let Err(damage) = member.read_head(&self.listing) {
                     return Some(Entry::Damage(damage));
                 }
             }
@@ -198,9 +198,9 @@ impl TransactionStream {
             return None;
         }
 
-        let id = member.id(&self.directory)?;
+        let id = member.id(&self.listing)?;
         let mut between = self
-            .directory
+            .listing
             .snapshots()
             .iter()
             .filter(|snapshot| last < snapshot.zxid && snapshot.zxid < next);
@@ -212,8 +212,8 @@ impl TransactionStream {
     fn is_uncommitted(&self, zxid: Zxid) -> bool {
         // Without a member's snapshots, it is unknown whether it got one from the leader.
         let has_earlier_snapshot = |member: &MemberReader| {
-            let id = member.id(&self.directory);
-            self.directory
+            let id = member.id(&self.listing);
+            self.listing
                 .snapshots()
                 .iter()
                 .any(|snapshot| Some(snapshot.member) == id && snapshot.zxid < zxid)
@@ -260,7 +260,7 @@ impl TransactionStream {
             .members
             .iter_mut()
             .find(|member| member.head.is_some_and(contradicts))?;
-        let log = self.directory.logs().get(member.cursor.files.start)?;
+        let log = self.listing.logs().get(member.cursor.files.start)?;
         let damage = Damage::new(&log.path, member.cursor.offset, DamageKind::Malformed);
 
         member.head = None;
@@ -308,7 +308,7 @@ impl TransactionStream {
 
         // A snapshot is named after a committed transaction, which confirms the earlier ones of its epoch.
         let names = self
-            .directory
+            .listing
             .snapshots()
             .iter()
             .map(|snapshot| snapshot.zxid);
@@ -322,8 +322,8 @@ impl TransactionStream {
 }
 
 impl MemberReader {
-    fn id(&self, directory: &DataDirectory) -> Option<usize> {
-        directory
+    fn id(&self, listing: &DirectoryListing) -> Option<usize> {
+        listing
             .logs()
             .get(self.cursor.files.start)
             .map(|log| log.member)
@@ -338,9 +338,9 @@ impl MemberReader {
     }
 
     /// Leaves no head only at the end of the last log. After an error, the cursor is beyond the damage.
-    fn read_head(&mut self, directory: &DataDirectory) -> Result<(), Damage> {
+    fn read_head(&mut self, listing: &DirectoryListing) -> Result<(), Damage> {
         while self.head.is_none() {
-            let Some([log, later @ ..]) = directory.logs().get(self.cursor.files.clone()) else {
+            let Some([log, later @ ..]) = listing.logs().get(self.cursor.files.clone()) else {
                 break;
             };
 

@@ -47,7 +47,7 @@ pub struct Transaction<'a> {
 /// Where a record is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
-    /// An index into [`crate::DataDirectory::logs`].
+    /// An index into [`crate::DirectoryListing::logs`].
     pub file: u32,
     /// In bytes.
     pub offset: u64,

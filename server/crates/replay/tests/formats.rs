@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use zooscope_protocol::Zxid;
 use zooscope_replay::{
-    CreateMode, Damage, DamageKind, DataDirectory, Entry, FindError, Operation, Snapshot,
+    CreateMode, Damage, DamageKind, DirectoryListing, Entry, FindError, Operation, Snapshot,
     Transaction, TransactionStream,
 };
 
@@ -19,8 +19,8 @@ const EPOCH_1: i64 = 1 << 32;
 const EPOCH_2: i64 = 2 << 32;
 const EPOCH_3: i64 = 3 << 32;
 
-fn find(path: impl Into<PathBuf>) -> DataDirectory {
-    DataDirectory::find(&[path.into()]).unwrap()
+fn find(path: impl Into<PathBuf>) -> DirectoryListing {
+    DirectoryListing::find(&[path.into()]).unwrap()
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -33,8 +33,8 @@ struct Reading {
 }
 
 impl Reading {
-    fn of(directory: &DataDirectory) -> Self {
-        Self::rest(TransactionStream::open(directory, Zxid(0)))
+    fn of(listing: &DirectoryListing) -> Self {
+        Self::rest(TransactionStream::open(listing, Zxid(0)))
     }
 
     fn rest(mut stream: TransactionStream) -> Self {
@@ -57,10 +57,10 @@ impl Reading {
 }
 
 fn collect<T>(
-    directory: &DataDirectory,
+    listing: &DirectoryListing,
     mut pick: impl FnMut(Transaction<'_>) -> Option<T>,
 ) -> Vec<T> {
-    let mut stream = TransactionStream::open(directory, Zxid(0));
+    let mut stream = TransactionStream::open(listing, Zxid(0));
     let mut picked = Vec::new();
 
     while let Some(entry) = stream.next_entry() {
@@ -74,7 +74,7 @@ fn collect<T>(
 /// A real log without its padding, alone in a folder.
 struct SmallLog {
     _folder: TempDir,
-    directory: DataDirectory,
+    listing: DirectoryListing,
     file: File,
     bytes: Vec<u8>,
     /// Where the transactions 1, 2, … are.
@@ -87,9 +87,9 @@ impl SmallLog {
         let path = folder
             .path()
             .join("incident-3.8/server/data/version-2/log.1");
-        let directory = find(&path);
+        let listing = find(&path);
 
-        let starts = collect(&directory, |transaction| {
+        let starts = collect(&listing, |transaction| {
             Some(transaction.place.offset as usize)
         });
         let records: Vec<_> = starts
@@ -103,7 +103,7 @@ impl SmallLog {
         let file = File::options().write(true).open(path).unwrap();
         Self {
             _folder: folder,
-            directory,
+            listing,
             file,
             bytes,
             records,
@@ -170,8 +170,8 @@ fn each_way_to_name_a_directory_finds_its_files() {
         vec![folder.path().join("etc")],
         vec![config],
     ] {
-        let directory = DataDirectory::find(&paths).unwrap();
-        let files = directory.snapshots().iter().chain(directory.logs());
+        let listing = DirectoryListing::find(&paths).unwrap();
+        let files = listing.snapshots().iter().chain(listing.logs());
         let names: Vec<_> = files.clone().map(|file| file.zxid.0).collect();
 
         assert_eq!(
@@ -182,7 +182,7 @@ fn each_way_to_name_a_directory_finds_its_files() {
         assert!(
             files
                 .clone()
-                .all(|file| file.member == directory.logs()[0].member)
+                .all(|file| file.member == listing.logs()[0].member)
         );
     }
 }
@@ -204,7 +204,7 @@ fn a_copy_does_not_follow_its_config_to_the_original() {
 fn other_paths_are_refused() {
     let folder = TempDir::new().unwrap();
     fs::write(folder.path().join("log.txt"), "text").unwrap();
-    let error = |name: &str| DataDirectory::find(&[folder.path().join(name)]).unwrap_err();
+    let error = |name: &str| DirectoryListing::find(&[folder.path().join(name)]).unwrap_err();
 
     assert!(matches!(error("."), FindError::NoDataDirectory(_)));
     assert!(matches!(error("log.txt"), FindError::NoDataDirectory(_)));
@@ -234,7 +234,7 @@ fn a_renamed_snapshot_is_known_by_its_content() {
 fn recorded_directories_are_read_to_their_last_zxid() {
     for name in ["incident-3.8", "old-3.4", "fuzzy-3.9", "ensemble-3.9"] {
         let folder = fixture::unpack(name);
-        let directory = find(folder.path().join(name));
+        let listing = find(folder.path().join(name));
         let truth: serde_json::Value =
             serde_json::from_slice(&fs::read(folder.path().join(name).join("truth.json")).unwrap())
                 .unwrap();
@@ -242,7 +242,7 @@ fn recorded_directories_are_read_to_their_last_zxid() {
             .as_str()
             .unwrap();
 
-        let reading = Reading::of(&directory);
+        let reading = Reading::of(&listing);
         assert!(
             reading
                 .zxids
@@ -256,7 +256,7 @@ fn recorded_directories_are_read_to_their_last_zxid() {
             "{name}"
         );
 
-        for file in directory.snapshots() {
+        for file in listing.snapshots() {
             assert!(Snapshot::read(file).unwrap().znodes[0].path.is_root());
         }
     }
@@ -265,9 +265,9 @@ fn recorded_directories_are_read_to_their_last_zxid() {
 #[test]
 fn modes_multis_and_failures_are_decoded() {
     let folder = fixture::unpack("incident-3.8");
-    let directory = find(folder.path().join("incident-3.8"));
+    let listing = find(folder.path().join("incident-3.8"));
 
-    let modes = collect(&directory, |transaction| match transaction.operation {
+    let modes = collect(&listing, |transaction| match transaction.operation {
         Operation::Create { mode, .. } => Some(mode),
         _ => None,
     });
@@ -286,7 +286,7 @@ fn modes_multis_and_failures_are_decoded() {
             .any(|mode| matches!(mode, CreateMode::Ttl { millis: 1.. }))
     );
 
-    let failures = collect(&directory, |transaction| {
+    let failures = collect(&listing, |transaction| {
         Some((
             transaction.error()?,
             transaction.parts().filter_map(|part| part.path()).count(),
@@ -316,8 +316,8 @@ fn each_setting_of_the_formats_is_read() {
         ("no-digest", false, true, 0),
         ("no-close-list", true, false, 0),
     ] {
-        let directory = find(folder.path().join("settings-3.9").join(name));
-        let snapshot = Snapshot::read(directory.snapshots().last().unwrap()).unwrap();
+        let listing = find(folder.path().join("settings-3.9").join(name));
+        let snapshot = Snapshot::read(listing.snapshots().last().unwrap()).unwrap();
         assert_eq!(
             (snapshot.digest.is_some(), snapshot.last_zxid.is_some()),
             (has_digest, has_last_zxid),
@@ -338,7 +338,7 @@ fn each_setting_of_the_formats_is_read() {
             assert_eq!(*znode("/app/large").data, b"0123456789".repeat(10_000));
         }
 
-        let closes = collect(&directory, |transaction| match transaction.operation {
+        let closes = collect(&listing, |transaction| match transaction.operation {
             Operation::CloseSession { ephemerals } => {
                 Some((ephemerals.iter().count(), transaction.digest.is_some()))
             }
@@ -361,15 +361,15 @@ fn a_stream_starts_at_any_zxid() {
     let folder = fixture::unpack("ensemble-3.9");
 
     for name in ["ensemble-3.9", "ensemble-3.9/server-1"] {
-        let directory = find(folder.path().join(name));
-        let whole = Reading::of(&directory);
+        let listing = find(folder.path().join(name));
+        let whole = Reading::of(&listing);
 
-        let mut stream = TransactionStream::open(&directory, Zxid(0));
+        let mut stream = TransactionStream::open(&listing, Zxid(0));
         while stream.next_entry().is_some() {}
-        assert_eq!(stream.bytes_read(), directory.log_bytes());
+        assert_eq!(stream.bytes_read(), listing.log_bytes());
 
         for from in [0x1_0000_0110, 0x1_0000_0111, 0x1_0000_02e8, EPOCH_2 + 1] {
-            let rest = Reading::rest(TransactionStream::open(&directory, Zxid(from)));
+            let rest = Reading::rest(TransactionStream::open(&listing, Zxid(from)));
             assert_eq!(
                 rest.zxids,
                 whole.zxids[whole.zxids.partition_point(|&zxid| zxid < from)..]
@@ -397,7 +397,7 @@ fn a_log_cut_at_any_byte_gives_its_whole_records() {
         let is_padding = length >= 16 && log.bytes[start..length].iter().all(|&byte| byte == 0);
 
         log.file.set_len(length as u64).unwrap();
-        let reading = Reading::of(&log.directory);
+        let reading = Reading::of(&log.listing);
         let damage: Vec<_> = reading
             .damage
             .iter()
@@ -412,7 +412,7 @@ fn a_log_cut_at_any_byte_gives_its_whole_records() {
 
         // A running server pads its log with zeros.
         log.file.set_len(length as u64 + 5000).unwrap();
-        assert_eq!(Reading::of(&log.directory).zxids, reading.zxids, "{length}");
+        assert_eq!(Reading::of(&log.listing).zxids, reading.zxids, "{length}");
     }
 }
 
@@ -425,7 +425,7 @@ fn a_flipped_byte_costs_only_its_record() {
             log.file
                 .write_all_at(&[log.bytes[offset] ^ (1 << (offset % 8))], offset as u64)
                 .unwrap();
-            let reading = Reading::of(&log.directory);
+            let reading = Reading::of(&log.listing);
             log.file.write_all_at(&log.bytes, 0).unwrap();
 
             assert_eq!(
@@ -455,7 +455,7 @@ fn zeros_in_the_middle_are_not_the_end_of_a_log() {
         .write_all_at(&vec![0; hole.len()], hole.start as u64)
         .unwrap();
 
-    let reading = Reading::of(&log.directory);
+    let reading = Reading::of(&log.listing);
     assert_eq!(
         (reading.gaps, reading.damage.len(), reading.zxids.last()),
         (vec![(3, 8)], 1, Some(&15))
@@ -468,7 +468,7 @@ fn a_record_that_is_completed_meanwhile_is_no_damage() {
     log.file.set_len(log.records[5].start as u64 + 20).unwrap();
     log.file.set_len(log.bytes.len() as u64).unwrap();
 
-    let mut stream = TransactionStream::open(&log.directory, Zxid(0));
+    let mut stream = TransactionStream::open(&log.listing, Zxid(0));
     stream.next_entry().unwrap();
     log.file.write_all_at(&log.bytes, 0).unwrap();
 
@@ -527,8 +527,8 @@ fn a_damaged_snapshot_never_gives_another_tree() {
 #[test]
 fn another_member_replaces_damaged_records() {
     let folder = fixture::unpack("ensemble-3.9");
-    let directory = find(folder.path().join("ensemble-3.9"));
-    let intact = Reading::of(&directory);
+    let listing = find(folder.path().join("ensemble-3.9"));
+    let intact = Reading::of(&listing);
 
     let path = folder
         .path()
@@ -540,7 +540,7 @@ fn another_member_replaces_damaged_records() {
         .write_all_at(&[0xff; 500], 1000)
         .unwrap();
 
-    let reading = Reading::of(&directory);
+    let reading = Reading::of(&listing);
     assert_eq!((reading.zxids, reading.gaps), (intact.zxids, vec![]));
     assert_eq!(
         Vec::from_iter(reading.damage.iter().map(|damage| &damage.file)),
@@ -648,16 +648,13 @@ fn the_last_seconds_before_an_end_are_not_confirmed() {
 fn logs_of_two_clusters_are_not_mixed() {
     let old = fixture::unpack("old-3.4");
     let new = fixture::unpack("incident-3.8");
-    let directory =
-        DataDirectory::find(&[old.path().join("old-3.4"), new.path().join("incident-3.8")])
+    let listing =
+        DirectoryListing::find(&[old.path().join("old-3.4"), new.path().join("incident-3.8")])
             .unwrap();
 
-    let mut members = collect(&directory, |transaction| {
-        Some(directory.logs()[transaction.place.file as usize].member)
+    let mut members = collect(&listing, |transaction| {
+        Some(listing.logs()[transaction.place.file as usize].member)
     });
     members.dedup();
-    assert_eq!(
-        (members.len(), Reading::of(&directory).damage.len()),
-        (1, 1)
-    );
+    assert_eq!((members.len(), Reading::of(&listing).damage.len()), (1, 1));
 }

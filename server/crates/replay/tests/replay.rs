@@ -15,8 +15,8 @@ use tempfile::TempDir;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
-    ChangeFilter, DataDirectory, DeleteCause, Effect, GroupBy, History, Position, State, StepKind,
-    Znode,
+    ChangeFilter, DataDirectory, DeleteCause, DirectoryListing, Effect, GroupBy, Position, State,
+    StepKind, Znode,
 };
 
 const FIXTURES: [&str; 4] = ["incident-3.8", "old-3.4", "fuzzy-3.9", "ensemble-3.9"];
@@ -39,12 +39,12 @@ impl Recording {
         }
     }
 
-    fn directory(&self) -> DataDirectory {
-        DataDirectory::find(std::slice::from_ref(&self.top)).unwrap()
+    fn listing(&self) -> DirectoryListing {
+        DirectoryListing::find(std::slice::from_ref(&self.top)).unwrap()
     }
 
-    fn load(&self) -> History {
-        History::load(&self.directory(), |_, _| {}).unwrap()
+    fn load(&self) -> DataDirectory {
+        DataDirectory::load(&self.listing(), |_, _| {}).unwrap()
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -102,11 +102,11 @@ fn as_truth(znode: &Znode<'_>) -> Value {
     })
 }
 
-fn assert_moment(history: &History, moment: &Value) {
-    let position = history.at_zxid(Zxid(number(&moment["zxid"]))).unwrap();
-    assert!(is_trusted(history, position), "{:?}", history.summary());
+fn assert_moment(directory: &DataDirectory, moment: &Value) {
+    let position = directory.at_zxid(Zxid(number(&moment["zxid"]))).unwrap();
+    assert!(is_trusted(directory, position), "{:?}", directory.summary());
 
-    let mut replayed: BTreeMap<_, _> = logged(history.state_at(position))
+    let mut replayed: BTreeMap<_, _> = logged(directory.state_at(position))
         .map(|znode| (znode.path.as_str(), as_truth(&znode)))
         .collect();
     for (path, znode) in moment["nodes"].as_object().unwrap() {
@@ -121,21 +121,26 @@ fn assert_moment(history: &History, moment: &Value) {
     assert_eq!(replayed, BTreeMap::new());
 }
 
-fn is_trusted(history: &History, position: Position) -> bool {
+fn is_trusted(directory: &DataDirectory, position: Position) -> bool {
     matches!(
-        history.certainty(position),
+        directory.certainty(position),
         Certainty::Exact | Certainty::NotConfirmed | Certainty::TimeOccursTwice
     )
 }
 
 /// Compares every `stride`th tree from the end, unless it has a warning.
-fn assert_no_wrong_tree(history: &History, intact: &History, stride: usize, case: &str) {
-    for position in (0..=history.last().0).rev().step_by(stride).map(Position) {
-        let zxid = history.step(position).zxid;
+fn assert_no_wrong_tree(
+    directory: &DataDirectory,
+    intact: &DataDirectory,
+    stride: usize,
+    case: &str,
+) {
+    for position in (0..=directory.last().0).rev().step_by(stride).map(Position) {
+        let zxid = directory.step(position).zxid;
         let same = intact.at_zxid(zxid).filter(|it| is_trusted(intact, *it));
 
-        if let Some(same) = same.filter(|_| is_trusted(history, position)) {
-            let equal = logged(history.state_at(position)).eq(logged(intact.state_at(same)));
+        if let Some(same) = same.filter(|_| is_trusted(directory, position)) {
+            let equal = logged(directory.state_at(position)).eq(logged(intact.state_at(same)));
             assert!(equal, "{case}: wrong tree at {:#x}", zxid.0);
         }
     }
@@ -167,8 +172,8 @@ fn edit_record(file: &Path, index: usize, edit: impl FnOnce(&mut [u8])) {
     fs::write(file, log).unwrap();
 }
 
-fn certainties(history: &History) -> Vec<Certainty> {
-    let ranges = history.summary().uncertain.iter();
+fn certainties(directory: &DataDirectory) -> Vec<Certainty> {
+    let ranges = directory.summary().uncertain.iter();
     ranges.map(|range| range.certainty).collect()
 }
 
@@ -176,22 +181,22 @@ fn certainties(history: &History) -> Vec<Certainty> {
 fn replay_from_each_snapshot_equals_the_live_tree() {
     for name in FIXTURES {
         let recording = Recording::unpack(name);
-        let directory = recording.directory();
+        let listing = recording.listing();
         let whole = recording.load();
-        let snapshots = directory.snapshots().iter().map(|file| file.zxid);
+        let snapshots = listing.snapshots().iter().map(|file| file.zxid);
 
         for since in snapshots.chain([Zxid(0)]) {
-            let history = History::load_since(&directory, since, |_, _| {}).unwrap();
-            let summary = history.summary();
+            let directory = DataDirectory::load_since(&listing, since, |_, _| {}).unwrap();
+            let summary = directory.summary();
             assert_eq!(summary.digests_wrong, 0, "{name} from {since}");
             assert_eq!(summary.digests_checked == 0, name == "old-3.4");
             assert_eq!(summary.damage, []);
 
             let moments = recording.list("moments").iter();
             for moment in moments.filter(|moment| number(&moment["zxid"]) >= since.0) {
-                assert_moment(&history, moment);
+                assert_moment(&directory, moment);
             }
-            assert_no_wrong_tree(&history, &whole, 7, name);
+            assert_no_wrong_tree(&directory, &whole, 7, name);
         }
     }
 }
@@ -199,11 +204,11 @@ fn replay_from_each_snapshot_equals_the_live_tree() {
 #[test]
 fn null_data_stays_null_in_logs_and_snapshots() {
     let folder = fixture::unpack("settings-3.9");
-    let directory = DataDirectory::find(&[folder.path().join("settings-3.9/gzip")]).unwrap();
+    let listing = DirectoryListing::find(&[folder.path().join("settings-3.9/gzip")]).unwrap();
 
-    for since in [Zxid(0), directory.snapshots().last().unwrap().zxid] {
-        let history = History::load_since(&directory, since, |_, _| {}).unwrap();
-        let state = history.state_at(history.last());
+    for since in [Zxid(0), listing.snapshots().last().unwrap().zxid] {
+        let directory = DataDirectory::load_since(&listing, since, |_, _| {}).unwrap();
+        let state = directory.state_at(directory.last());
         assert!(state.get(&path("/app/null")).unwrap().is_null);
         assert!(!state.get(&path("/zookeeper")).unwrap().is_null);
     }
@@ -213,11 +218,11 @@ fn null_data_stays_null_in_logs_and_snapshots() {
 fn each_hold_has_its_session_and_cause_of_end() {
     for name in FIXTURES {
         let recording = Recording::unpack(name);
-        let history = recording.load();
+        let directory = recording.load();
 
         for hold in recording.list("holds") {
             let znode = hold["znode"].as_str().unwrap();
-            let newest = history.changes(&changes_of(znode)).next().unwrap();
+            let newest = directory.changes(&changes_of(znode)).next().unwrap();
             let end = match newest.kind {
                 Effect::Deleted(DeleteCause::Owner) => json!("released"),
                 Effect::Deleted(DeleteCause::SessionClosed) => json!("closed"),
@@ -228,7 +233,7 @@ fn each_hold_has_its_session_and_cause_of_end() {
             assert_eq!(end, hold["end"], "{name}: {znode}");
 
             let owner = SessionId(number(&hold["session"]));
-            let before = history.state_at(Position(newest.position.0 - 1));
+            let before = directory.state_at(Position(newest.position.0 - 1));
             assert_eq!(newest.ephemeral_owner, Some(owner));
             assert!(before.session_timeout(owner).is_some());
         }
@@ -240,43 +245,46 @@ fn other_members_fill_the_gap_of_a_follower() {
     let recording = Recording::unpack("ensemble-3.9");
     assert_eq!(certainties(&recording.load()), []);
 
-    let follower = DataDirectory::find(&[recording.top.join("server-1")]).unwrap();
-    let history = History::load(&follower, |_, _| {}).unwrap();
-    let gap = history.summary().uncertain[0];
+    let follower = DirectoryListing::find(&[recording.top.join("server-1")]).unwrap();
+    let directory = DataDirectory::load(&follower, |_, _| {}).unwrap();
+    let gap = directory.summary().uncertain[0];
     assert_eq!(gap.certainty, Certainty::Gap);
     assert_eq!(gap.from.zxid, Zxid(0x1_0000_001a));
     assert_eq!(gap.until.zxid, Zxid(0x1_0000_02e7));
 
-    let by_zxid = history.at_zxid(Zxid(0x1_0000_001b));
-    let by_time = history.at_time(Timestamp(gap.until.time.0 - 1));
+    let by_zxid = directory.at_zxid(Zxid(0x1_0000_001b));
+    let by_time = directory.at_time(Timestamp(gap.until.time.0 - 1));
     assert_eq!(by_time, by_zxid);
-    assert_eq!(history.certainty(by_time.unwrap()), Certainty::Gap);
+    assert_eq!(directory.certainty(by_time.unwrap()), Certainty::Gap);
     for moment in recording.list("moments") {
-        assert_moment(&history, moment);
+        assert_moment(&directory, moment);
     }
 }
 
 #[test]
 fn purged_directory_starts_without_a_tree_then_fuzzy() {
-    let history = Recording::unpack("fuzzy-3.9").load();
+    let directory = Recording::unpack("fuzzy-3.9").load();
     let expected = [Certainty::Gap, Certainty::Fuzzy, Certainty::NotConfirmed];
-    assert_eq!(certainties(&history), expected);
+    assert_eq!(certainties(&directory), expected);
 
-    let fuzzy = history.summary().uncertain[1];
+    let fuzzy = directory.summary().uncertain[1];
     assert_eq!(fuzzy.from.zxid, Zxid(0x8c7));
     assert_eq!(fuzzy.until.zxid, Zxid(0x8c7 + 69));
-    assert_eq!(history.step(history.first_with_tree()).zxid, Zxid(0x8c7));
-    assert_eq!(history.state_at(history.first()).walk().count(), 0);
+    assert_eq!(
+        directory.step(directory.first_with_tree()).zxid,
+        Zxid(0x8c7)
+    );
+    assert_eq!(directory.state_at(directory.first()).walk().count(), 0);
 }
 
 #[test]
 fn fuzzy_snapshot_without_logs_is_marked() {
     let recording = Recording::unpack("fuzzy-3.9");
-    let directory = DataDirectory::find(&[recording.file("snapshot.8c7.gz")]).unwrap();
-    let history = History::load(&directory, |_, _| {}).unwrap();
+    let listing = DirectoryListing::find(&[recording.file("snapshot.8c7.gz")]).unwrap();
+    let directory = DataDirectory::load(&listing, |_, _| {}).unwrap();
 
-    assert_eq!(certainties(&history), [Certainty::Fuzzy]);
-    assert!(history.state_at(history.last()).walk().count() > 100);
+    assert_eq!(certainties(&directory), [Certainty::Fuzzy]);
+    assert!(directory.state_at(directory.last()).walk().count() > 100);
 }
 
 #[test]
@@ -288,13 +296,13 @@ fn wrong_digest_marks_the_tree_until_the_next_snapshot() {
     // The last byte of the time of its create.
     let index = shop.stat.czxid.0 as usize - 1;
     edit_record(&recording.file("log.1"), index, |payload| payload[27] ^= 1);
-    let history = recording.load();
+    let directory = recording.load();
 
-    let position = history.at_zxid(Zxid(0x66)).unwrap();
-    assert_eq!(history.certainty(position), Certainty::WrongDigest);
-    assert!(history.summary().digests_wrong > 0);
-    assert_no_wrong_tree(&history, &intact, 1, "edited time");
-    assert_moment(&history, &recording.list("moments")[0]);
+    let position = directory.at_zxid(Zxid(0x66)).unwrap();
+    assert_eq!(directory.certainty(position), Certainty::WrongDigest);
+    assert!(directory.summary().digests_wrong > 0);
+    assert_no_wrong_tree(&directory, &intact, 1, "edited time");
+    assert_moment(&directory, &recording.list("moments")[0]);
 }
 
 #[test]
@@ -305,11 +313,12 @@ fn wrong_digest_in_a_new_epoch_doubts_the_old_end() {
         *payload.last_mut().unwrap() ^= 1;
     });
 
-    let history = History::load(&DataDirectory::find(&[member]).unwrap(), |_, _| {}).unwrap();
-    let first = history.at_zxid(Zxid(0x2_0000_0001)).unwrap();
+    let directory =
+        DataDirectory::load(&DirectoryListing::find(&[member]).unwrap(), |_, _| {}).unwrap();
+    let first = directory.at_zxid(Zxid(0x2_0000_0001)).unwrap();
     let old_end = Position(first.0 - 1);
-    assert_eq!(history.certainty(first), Certainty::WrongDigest);
-    assert_eq!(history.certainty(old_end), Certainty::NotConfirmed);
+    assert_eq!(directory.certainty(first), Certainty::WrongDigest);
+    assert_eq!(directory.certainty(old_end), Certainty::NotConfirmed);
 }
 
 /// Gives the digest an unknown version, so that it is not read.
@@ -328,11 +337,12 @@ fn late_first_digest_of_an_epoch_doubts_its_start() {
     edit_record(&log, 0, hide_digest);
     edit_record(&log, 1, |payload| *payload.last_mut().unwrap() ^= 1);
 
-    let history = History::load(&DataDirectory::find(&[member]).unwrap(), |_, _| {}).unwrap();
-    let first = history.at_zxid(Zxid(0x2_0000_0001)).unwrap();
+    let directory =
+        DataDirectory::load(&DirectoryListing::find(&[member]).unwrap(), |_, _| {}).unwrap();
+    let first = directory.at_zxid(Zxid(0x2_0000_0001)).unwrap();
     let old_end = Position(first.0 - 1);
-    assert_eq!(history.certainty(first), Certainty::WrongDigest);
-    assert_eq!(history.certainty(old_end), Certainty::NotConfirmed);
+    assert_eq!(directory.certainty(first), Certainty::WrongDigest);
+    assert_eq!(directory.certainty(old_end), Certainty::NotConfirmed);
 }
 
 #[test]
@@ -340,8 +350,8 @@ fn possible_rejoin_without_digests_is_not_confirmed() {
     let recording = Recording::unpack("ensemble-3.9");
     let member = recording.top.join("server-3/data/version-2");
     let load = || {
-        let directory = DataDirectory::find(std::slice::from_ref(&member)).unwrap();
-        History::load(&directory, |_, _| {}).unwrap()
+        let listing = DirectoryListing::find(std::slice::from_ref(&member)).unwrap();
+        DataDirectory::load(&listing, |_, _| {}).unwrap()
     };
 
     // Only the name of this snapshot is read.
@@ -358,10 +368,10 @@ fn possible_rejoin_without_digests_is_not_confirmed() {
         edit_record(&log, index, hide_digest);
     }
 
-    let history = load();
-    assert_eq!(history.certainty(committed), Certainty::Exact);
-    assert_eq!(history.certainty(old_end), Certainty::NotConfirmed);
-    assert_eq!(history.certainty(first), Certainty::NotConfirmed);
+    let directory = load();
+    assert_eq!(directory.certainty(committed), Certainty::Exact);
+    assert_eq!(directory.certainty(old_end), Certainty::NotConfirmed);
+    assert_eq!(directory.certainty(first), Certainty::NotConfirmed);
 }
 
 #[test]
@@ -373,61 +383,61 @@ fn clock_that_goes_back_marks_both_passes() {
     edit_record(&recording.file("log.1"), 99, |payload| {
         payload[20..28].copy_from_slice(&earlier.0.to_be_bytes());
     });
-    let history = recording.load();
+    let directory = recording.load();
 
-    let summary = history.summary();
+    let summary = directory.summary();
     let twice = summary.uncertain[0];
     assert_eq!(summary.clock_steps.len(), 1);
     assert_eq!(summary.clock_steps[0].zxid, Zxid(100));
     assert_eq!(twice.certainty, Certainty::TimeOccursTwice);
     assert_eq!((twice.from.time, twice.until.zxid), (earlier, Zxid(100)));
-    assert_eq!(history.at_time(earlier), intact.at_time(earlier));
+    assert_eq!(directory.at_time(earlier), intact.at_time(earlier));
 }
 
 #[test]
 fn deletion_starts_before_the_first_delete() {
     for name in ["incident-3.8", "old-3.4"] {
         let recording = Recording::unpack(name);
-        let history = recording.load();
+        let directory = recording.load();
         let config = path("/shop/config");
-        let deletion = history.deletion(&config, history.last()).unwrap();
+        let deletion = directory.deletion(&config, directory.last()).unwrap();
 
-        let moment = history.at_zxid(Zxid(number(&recording.list("moments")[0]["zxid"])));
-        let whole = Vec::from_iter(history.state_at(moment.unwrap()).subtree(&config));
-        let found = Vec::from_iter(history.state_at(deletion.before).subtree(&config));
+        let moment = directory.at_zxid(Zxid(number(&recording.list("moments")[0]["zxid"])));
+        let whole = Vec::from_iter(directory.state_at(moment.unwrap()).subtree(&config));
+        let found = Vec::from_iter(directory.state_at(deletion.before).subtree(&config));
         assert_eq!(found, whole);
         assert_eq!(deletion.znodes, whole.len() as u64);
         assert_eq!(deletion.session, recording.session_of("recursive delete"));
-        assert_eq!(history.deletion(&config, deletion.before), None);
+        assert_eq!(directory.deletion(&config, deletion.before), None);
     }
 }
 
 #[test]
 fn totals_find_the_noisy_writer_and_the_failures() {
     let recording = Recording::unpack("incident-3.8");
-    let history = recording.load();
+    let directory = recording.load();
     let all = ChangeFilter::default();
 
     let heartbeat = path("/shop/heartbeat");
-    let by_path = history.totals(&all, GroupBy::Path { depth: 2 }, |_| true);
+    let by_path = directory.totals(&all, GroupBy::Path { depth: 2 }, |_| true);
     let noisy = by_path.iter().max_by_key(|sum| sum.writes).unwrap();
     assert_eq!(noisy.path.as_ref(), Some(&heartbeat));
     assert_eq!((noisy.writes, noisy.bytes_grown), (120, 200));
 
-    let by_session = history.totals(&all, GroupBy::Session, |path| *path == heartbeat);
+    let by_session = directory.totals(&all, GroupBy::Session, |path| *path == heartbeat);
     let writer = recording.session_of("120 writes of 200 bytes");
     assert_eq!(by_session[0].session, Some(writer));
     assert_eq!(by_session[0].writes, 120);
 
-    let earlier = history.earlier_versions(&heartbeat, history.last());
+    let earlier = directory.earlier_versions(&heartbeat, directory.last());
     assert!(earlier.map(|it| it.stat.version).eq((0..120).rev()));
 
     let failing = ChangeFilter {
         session: Some(recording.session_of("25 creates of an existing znode")),
         ..all
     };
-    assert!(matches!(history.failures(&failing)[0], (-110, 25..)));
-    assert_eq!(history.changes(&changes_of("/shop/never")).count(), 0);
+    assert!(matches!(directory.failures(&failing)[0], (-110, 25..)));
+    assert_eq!(directory.changes(&changes_of("/shop/never")).count(), 0);
 }
 
 #[test]
@@ -437,7 +447,7 @@ fn cut_files_give_the_right_tree_or_a_warning() {
     let recording = Recording::unpack("ensemble-3.9");
     let intact = recording.load();
     let follower = recording.top.join("server-1/data/version-2");
-    let directory = DataDirectory::find(std::slice::from_ref(&follower)).unwrap();
+    let listing = DirectoryListing::find(std::slice::from_ref(&follower)).unwrap();
 
     for name in ["log.100000001", "snapshot.1000002e7"] {
         let file = follower.join(name);
@@ -446,8 +456,13 @@ fn cut_files_give_the_right_tree_or_a_warning() {
 
         for length in (0..=used).step_by(stride) {
             fs::write(&file, &whole[..length]).unwrap();
-            let history = History::load(&directory, |_, _| {}).unwrap();
-            assert_no_wrong_tree(&history, &intact, 11, &format!("{length} bytes of {name}"));
+            let directory = DataDirectory::load(&listing, |_, _| {}).unwrap();
+            assert_no_wrong_tree(
+                &directory,
+                &intact,
+                11,
+                &format!("{length} bytes of {name}"),
+            );
         }
         fs::write(&file, whole).unwrap();
     }
@@ -511,16 +526,18 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut Random) -> bool {
     false
 }
 
-fn query_everything(history: &History) {
+fn query_everything(directory: &DataDirectory) {
     let all = ChangeFilter::default();
-    history.totals(&all, GroupBy::Path { depth: 2 }, |_| true);
-    history.failures(&all);
-    history.deletion(&path("/shop/config"), history.last());
-    for znode in history.state_at(history.last()).walk() {
-        history.earlier_versions(znode.path, history.last()).count();
+    directory.totals(&all, GroupBy::Path { depth: 2 }, |_| true);
+    directory.failures(&all);
+    directory.deletion(&path("/shop/config"), directory.last());
+    for znode in directory.state_at(directory.last()).walk() {
+        directory
+            .earlier_versions(znode.path, directory.last())
+            .count();
     }
 
-    let steps = Vec::from_iter((0..=history.last().0).map(|it| history.step(Position(it))));
+    let steps = Vec::from_iter((0..=directory.last().0).map(|it| directory.step(Position(it))));
     assert!(steps.is_sorted_by_key(|step| step.zxid));
     assert!(steps.is_sorted_by_key(|step| step.time));
     let mut holes = steps.iter().filter(|step| step.kind == StepKind::Hole);
@@ -539,9 +556,9 @@ fn mutated_files_give_the_right_tree_or_a_warning() {
     for round in (1..).take_while(|round| *round <= 20 || Instant::now() < deadline) {
         let mut random = Random(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(round));
         let (intact, recording) = &recordings[random.below(recordings.len())];
-        let directory = recording.directory();
-        let logs = directory.logs().iter().map(|file| &file.path);
-        let snapshots = directory.snapshots().iter().map(|file| &file.path);
+        let listing = recording.listing();
+        let logs = listing.logs().iter().map(|file| &file.path);
+        let snapshots = listing.snapshots().iter().map(|file| &file.path);
         let files = Vec::from_iter(logs.chain(snapshots));
 
         let file = files[random.below(files.len())];
@@ -551,13 +568,13 @@ fn mutated_files_give_the_right_tree_or_a_warning() {
         fs::write(file, bytes).unwrap();
 
         // A replay from the start reads no later snapshot.
-        let snapshot = directory.snapshots().iter().find(|it| it.path == *file);
+        let snapshot = listing.snapshots().iter().find(|it| it.path == *file);
         let since = snapshot.map_or(Zxid(0), |snapshot| snapshot.zxid);
-        if let Ok(history) = History::load_since(&recording.directory(), since, |_, _| {}) {
-            query_everything(&history);
+        if let Ok(directory) = DataDirectory::load_since(&recording.listing(), since, |_, _| {}) {
+            query_everything(&directory);
             if !repaired {
                 let case = format!("round {round}, {}", file.display());
-                assert_no_wrong_tree(&history, intact, 20 + random.below(80), &case);
+                assert_no_wrong_tree(&directory, intact, 20 + random.below(80), &case);
             }
         }
         fs::write(file, original).unwrap();

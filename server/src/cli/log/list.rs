@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use zooscope_protocol::files::{ClockStep, LogMoment};
 use zooscope_protocol::wording::Wording as _;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
-use zooscope_replay::{DataDirectory, Entry, Operation, Transaction, TransactionStream};
+use zooscope_replay::{DirectoryListing, Entry, Operation, Transaction, TransactionStream};
 
 use super::line::{Kind, Line, Style};
 use super::{LogFlags, Rules};
@@ -30,9 +30,9 @@ struct Period {
 }
 
 pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
-    let directory = DataDirectory::find(&flags.from)
+    let listing = DirectoryListing::find(&flags.from)
         .map_err(|error| Failure::usage(one_line(&error.to_string())))?;
-    let period = Period::resolve(flags, &directory)?;
+    let period = Period::resolve(flags, &listing)?;
     let mut printer = Printer {
         flags,
         rules,
@@ -40,7 +40,7 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
         last_printed: None,
     };
 
-    let mut stream = TransactionStream::open(&directory, Zxid(0));
+    let mut stream = TransactionStream::open(&listing, Zxid(0));
     let mut covered: Option<(LogMoment, LogMoment)> = None;
     let mut previous_time = Timestamp(i64::MIN);
     while let Some(entry) = stream.next_entry() {
@@ -129,8 +129,8 @@ fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
 }
 
 impl Period {
-    fn resolve(flags: &LogFlags, directory: &DataDirectory) -> Result<Self, Failure> {
-        let end = std::cell::LazyCell::new(|| end_time(directory));
+    fn resolve(flags: &LogFlags, listing: &DirectoryListing) -> Result<Self, Failure> {
+        let end = std::cell::LazyCell::new(|| end_time(listing));
         let limit = |at: Option<&Moment>, open: i64| {
             let mut moment = LogMoment {
                 zxid: Zxid(open),
@@ -157,8 +157,8 @@ impl Period {
 }
 
 /// The highest time, which is in an earlier log if the clock went back.
-fn end_time(directory: &DataDirectory) -> Timestamp {
-    let mut stream = TransactionStream::open(directory, Zxid(0));
+fn end_time(listing: &DirectoryListing) -> Timestamp {
+    let mut stream = TransactionStream::open(listing, Zxid(0));
     let mut end = Timestamp(0);
     while let Some(entry) = stream.next_entry() {
         if let Entry::Transaction(transaction) = entry {

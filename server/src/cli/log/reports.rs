@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::json;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
-use zooscope_replay::{ChangeFilter, GroupBy, History, Position, StepKind, Sum};
+use zooscope_replay::{ChangeFilter, DataDirectory, GroupBy, Position, StepKind, Sum};
 
 use super::line::write_visible_json;
 use super::{LogFlags, Rules, SumBy};
@@ -34,9 +34,9 @@ struct SumRow {
 }
 
 pub(super) fn print_sums(flags: &LogFlags, rules: &Rules, by: SumBy) -> Result<(), Failure> {
-    let history = load(flags)?;
-    let rows = match positions(flags, &history)? {
-        Some((from, until)) => sum_up(flags, rules, &history, by, (from, until)),
+    let directory = load(flags)?;
+    let rows = match positions(flags, &directory)? {
+        Some((from, until)) => sum_up(flags, rules, &directory, by, (from, until)),
         None => Vec::new(),
     };
 
@@ -56,7 +56,7 @@ pub(super) fn print_deletion(
     rules: &Rules,
     path: &ZnodePath,
 ) -> Result<(), Failure> {
-    let history = load(flags)?;
+    let directory = load(flags)?;
     let not_found = || {
         Failure::runtime(format!(
             "the files have no deletion of {} in this period; try older logs, or those of another server",
@@ -64,15 +64,15 @@ pub(super) fn print_deletion(
         ))
     };
 
-    let (_, until) = positions(flags, &history)?.ok_or_else(not_found)?;
-    let deletion = history
+    let (_, until) = positions(flags, &directory)?.ok_or_else(not_found)?;
+    let deletion = directory
         .deletion(path, until)
         .filter(|_| rules.0.can_see(path))
         .ok_or_else(not_found)?;
 
-    let before = history.step(deletion.before).moment();
-    let last = history.step(deletion.last).moment();
-    let certainty = history.certainty(deletion.before);
+    let before = directory.step(deletion.before).moment();
+    let last = directory.step(deletion.last).moment();
+    let certainty = directory.certainty(deletion.before);
     let command = (certainty != Certainty::Gap).then(|| export_command(flags, path, before.zxid));
     // The number would include hidden znodes.
     let znodes = (!rules.0.hides_znodes()).then_some(deletion.znodes);
@@ -89,7 +89,7 @@ pub(super) fn print_deletion(
         })]);
     }
 
-    let cause = match history.step(deletion.last).kind {
+    let cause = match directory.step(deletion.last).kind {
         StepKind::SessionExpired => format!("the expiry of session {}", deletion.session),
         StepKind::SessionClosed => format!("the close of session {}", deletion.session),
         _ if deletion.session == SessionId(0) => "ZooKeeper itself".to_owned(),
@@ -118,25 +118,28 @@ pub(super) fn print_deletion(
     print(lines.join("\n") + "\n").map(drop)
 }
 
-/// Reports the period and all doubts. The history is never freed, because that would only delay the exit.
-fn load(flags: &LogFlags) -> Result<ManuallyDrop<Arc<History>>, Failure> {
-    let history = zooscope::open::load(&flags.from)?;
+/// Reports the period and all doubts. The replayed directory is never freed, because that would only delay the exit.
+fn load(flags: &LogFlags) -> Result<ManuallyDrop<Arc<DataDirectory>>, Failure> {
+    let directory = zooscope::open::load(&flags.from)?;
 
-    for sentence in history.summary().sentences() {
+    for sentence in directory.summary().sentences() {
         note!("{}", one_line(&sentence));
     }
-    Ok(ManuallyDrop::new(history))
+    Ok(ManuallyDrop::new(directory))
 }
 
 /// The range of positions that `--since` and `--until` select. `None` if it is empty.
-fn positions(flags: &LogFlags, history: &History) -> Result<Option<(Position, Position)>, Failure> {
-    let end = history.summary().last.time;
+fn positions(
+    flags: &LogFlags,
+    directory: &DataDirectory,
+) -> Result<Option<(Position, Position)>, Failure> {
+    let end = directory.summary().last.time;
     // `earlier` is in zxids or in milliseconds.
     let locate = |moment: &Moment, earlier: i64| {
         Ok::<_, Failure>(match moment {
-            Moment::Zxid(zxid) => history.at_zxid(Zxid(zxid.0.saturating_sub(earlier))),
+            Moment::Zxid(zxid) => directory.at_zxid(Zxid(zxid.0.saturating_sub(earlier))),
             Moment::Time(time) => {
-                history.at_time(Timestamp(time.resolve(end)?.0.saturating_sub(earlier)))
+                directory.at_time(Timestamp(time.resolve(end)?.0.saturating_sub(earlier)))
             }
         })
     };
@@ -145,10 +148,10 @@ fn positions(flags: &LogFlags, history: &History) -> Result<Option<(Position, Po
         Some(since) => locate(since, 1)?,
         None => None,
     };
-    let from = excluded.map_or_else(|| history.first(), |excluded| Position(excluded.0 + 1));
+    let from = excluded.map_or_else(|| directory.first(), |excluded| Position(excluded.0 + 1));
     let until = match &flags.until {
         Some(until) => locate(until, 0)?,
-        None => Some(history.last()),
+        None => Some(directory.last()),
     };
 
     Ok(until
@@ -160,7 +163,7 @@ fn positions(flags: &LogFlags, history: &History) -> Result<Option<(Position, Po
 fn sum_up(
     flags: &LogFlags,
     rules: &Rules,
-    history: &History,
+    directory: &DataDirectory,
     by: SumBy,
     (from, until): (Position, Position),
 ) -> Vec<SumRow> {
@@ -179,7 +182,7 @@ fn sum_up(
         SumBy::Session => GroupBy::Session,
     };
 
-    let sums = history.totals(&filter, group, |path| rules.0.can_see(path));
+    let sums = directory.totals(&filter, group, |path| rules.0.can_see(path));
     let mut rows: Vec<SumRow> = sums.into_iter().map(SumRow::from).collect();
     if by == SumBy::Path {
         rows.sort_by_key(|row| (-row.bytes_grown, -row.znodes_grown()));
@@ -188,7 +191,7 @@ fn sum_up(
 
     if flags.path.is_none() {
         let mut failures = BTreeMap::new();
-        for step in (from.0..=until.0).map(|number| history.step(Position(number))) {
+        for step in (from.0..=until.0).map(|number| directory.step(Position(number))) {
             let is_selected = flags.session.is_none_or(|session| session == step.session);
             if is_selected && matches!(step.kind, StepKind::Failed { .. }) {
                 *failures.entry(Some(step.session)).or_insert(0) += 1;

@@ -11,7 +11,7 @@ use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, ClusterStatus, EventKind, SessionId, Timestamp, ZnodePath, Zxid,
 };
-use zooscope_replay::{DeleteCause, Effect, History, Position, State, StepKind, Znode};
+use zooscope_replay::{DataDirectory, DeleteCause, Effect, Position, State, StepKind, Znode};
 
 use super::Files;
 use crate::recorder::Ends;
@@ -54,7 +54,7 @@ impl Observer for () {
 /// The shown transactions with their times.
 #[derive(Debug)]
 pub(super) struct Timeline {
-    pub(super) history: Arc<History>,
+    pub(super) directory: Arc<DataDirectory>,
     pub(super) from: Position,
     pub(super) until: Position,
     pub(super) start: Timestamp,
@@ -92,11 +92,11 @@ impl Timeline {
         /// A longer pause needs about as many ticks as this one has seconds.
         const MAX_PAUSE_MS: u64 = 60_000;
 
-        let history = files.history;
-        let until = files.until.min(history.last());
-        let from = files.from.max(history.first_with_tree()).min(until);
+        let directory = files.directory;
+        let until = files.until.min(directory.last());
+        let from = files.from.max(directory.first_with_tree()).min(until);
 
-        let time = |index: usize| time_of(&history, Position(index));
+        let time = |index: usize| time_of(&directory, Position(index));
         let pauses = (from.0..until.0).map(|index| time(index).millis_until(time(index + 1)));
         let busy_ms: u64 = pauses.map(|pause| pause.min(MAX_PAUSE_MS)).sum();
 
@@ -105,7 +105,7 @@ impl Timeline {
         let end = files.now.unwrap_or(last).min(time(until.0 + 1)).max(last);
 
         Self {
-            history,
+            directory,
             from,
             until,
             start,
@@ -115,15 +115,15 @@ impl Timeline {
     }
 
     pub(super) fn time(&self, position: Position) -> Timestamp {
-        time_of(&self.history, position)
+        time_of(&self.directory, position)
     }
 
     fn info(&self, position: Position) -> FilesInfo {
         FilesInfo {
             from: self.start,
             until: self.end,
-            zxid: self.history.step(position).zxid,
-            certainty: self.history.certainty(position),
+            zxid: self.directory.step(position).zxid,
+            certainty: self.directory.certainty(position),
         }
     }
 
@@ -131,7 +131,7 @@ impl Timeline {
     /// cause it.
     fn is_gap(&self, position: Position) -> bool {
         matches!(
-            self.history.certainty(position),
+            self.directory.certainty(position),
             Certainty::Gap | Certainty::Fuzzy
         )
     }
@@ -148,7 +148,7 @@ impl Replay {
         let at = timeline.time(position);
         let mut replay = Self {
             position,
-            tree: whole_tree(timeline.history.state_at(position)),
+            tree: whole_tree(timeline.directory.state_at(position)),
             info: empty.info.clone(),
             revision: empty.clone(),
             changed_at: at,
@@ -178,7 +178,10 @@ impl Replay {
     ) -> Result<(), O::Error> {
         let position = Position(self.position.0 + 1);
         let at = timeline.time(position);
-        let is_replaced = matches!(timeline.history.step(position).kind, StepKind::TreeReplaced);
+        let is_replaced = matches!(
+            timeline.directory.step(position).kind,
+            StepKind::TreeReplaced
+        );
         let is_gap = timeline.is_gap(position);
 
         if self.is_live() && (is_gap || is_replaced) {
@@ -196,7 +199,7 @@ impl Replay {
         // In a fuzzy part, a Stat can change without a listed change.
         let ends_gap = !self.is_live() && !is_gap;
         if is_replaced || ends_gap {
-            self.tree = whole_tree(timeline.history.state_at(position));
+            self.tree = whole_tree(timeline.directory.state_at(position));
             self.work += self.tree.len();
         }
         if ends_gap {
@@ -255,7 +258,7 @@ impl Replay {
         };
 
         let at = self.revision.at;
-        let sessions = timeline.history.state_at(self.position).sessions();
+        let sessions = timeline.directory.state_at(self.position).sessions();
         let report = SessionReport {
             at,
             clients: sessions.map(client).collect(),
@@ -290,10 +293,10 @@ impl Replay {
         ends: &mut Ends,
         observer: &mut impl Observer,
     ) -> bool {
-        let state = timeline.history.state_at(self.position);
+        let state = timeline.directory.state_at(self.position);
         let mut touches_lock = false;
 
-        for change in timeline.history.changes_at(self.position) {
+        for change in timeline.directory.changes_at(self.position) {
             let path = change.path;
             touches_lock = touches_lock
                 || change.ephemeral_owner.is_some()
@@ -417,11 +420,11 @@ impl Checkpoints {
 }
 
 /// A damaged log can have any time, and sums of times must not overflow.
-fn time_of(history: &History, position: Position) -> Timestamp {
+fn time_of(directory: &DataDirectory, position: Position) -> Timestamp {
     /// In the year 4199.
     const MAX_MS: i64 = 1 << 46;
 
-    Timestamp(history.step(position).time.0.clamp(0, MAX_MS))
+    Timestamp(directory.step(position).time.0.clamp(0, MAX_MS))
 }
 
 fn whole_tree(state: State<'_>) -> Tree {

@@ -11,7 +11,7 @@ use zooscope_model::views;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::history::ContenderEnd;
-use zooscope_replay::DataDirectory;
+use zooscope_replay::DirectoryListing;
 
 use super::*;
 use crate::{Cluster, Options, Services};
@@ -31,13 +31,13 @@ fn open(name: &str, server: &str) -> Fixture {
 
     let top = folder.path().join(name);
     let truth = std::fs::read(top.join("truth.json")).unwrap();
-    let directory = DataDirectory::find(&[top.join(server)]).unwrap();
-    let history = Arc::new(History::load(&directory, |_, _| {}).unwrap());
+    let listing = DirectoryListing::find(&[top.join(server)]).unwrap();
+    let directory = Arc::new(DataDirectory::load(&listing, |_, _| {}).unwrap());
     let files = Files {
-        from: history.first(),
-        until: history.last(),
+        from: directory.first(),
+        until: directory.last(),
         now: None,
-        history,
+        directory,
     };
 
     let clock = Clock::new(Timestamp::default);
@@ -143,11 +143,11 @@ fn revisions_have_the_whole_tree() {
         {
             let revision = files.revision(position);
             if revision.info.status != ClusterStatus::Live {
-                assert_ne!(files.history().certainty(position), Certainty::Exact);
+                assert_ne!(files.directory().certainty(position), Certainty::Exact);
                 continue;
             }
 
-            let state = files.history().state_at(position);
+            let state = files.directory().state_at(position);
             assert_eq!(
                 revision.tree.len(),
                 state.walk().count() as u64,

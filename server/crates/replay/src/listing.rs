@@ -17,7 +17,7 @@ const MAX_CONFIG_BYTES: u64 = 1024 * 1024;
 
 /// The files of one server, or of several members of one ensemble, as they were listed at one time. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct DataDirectory {
+pub struct DirectoryListing {
     folders: Arc<[PathBuf]>,
     snapshots: Arc<[SnapshotFile]>,
     logs: Arc<[LogFile]>,
@@ -49,7 +49,7 @@ pub enum FindError {
     Unreadable { path: PathBuf, error: io::Error },
 }
 
-impl DataDirectory {
+impl DirectoryListing {
     /// Each path is a `dataDir` or `dataLogDir`, its `version-2`, a folder up to two levels above them, a `zoo.cfg`, or a single file.
     /// A `zoo.cfg` or `conf/zoo.cfg` in a folder is followed only if the folder has no logs: that of a copy names the original.
     ///

@@ -10,7 +10,7 @@ use crate::{Position, State, Znode};
 ///
 /// A position beyond the end means the last one.
 #[derive(Debug)]
-pub struct History {
+pub struct DataDirectory {
     pub(crate) tree: VersionedTree,
     /// Never empty. Zxids and times never go back.
     pub(crate) steps: Vec<Step>,
@@ -122,7 +122,7 @@ impl Step {
     }
 }
 
-impl History {
+impl DataDirectory {
     pub fn summary(&self) -> &FilesSummary {
         &self.summary
     }
