@@ -28,8 +28,8 @@ use crate::components::{
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
-    Clock, ClusterState, ConnectionState, CurrentUser, Fetch, History, OpenProblems, Operations,
-    Permissions, Reviews, Stream, Toasts, show_job_toasts, theme, use_fetch,
+    Clock, ClusterState, ConnectionState, CurrentUser, Fetch, OpenProblems, Operations,
+    Permissions, Reviews, Rewind, Stream, Toasts, show_job_toasts, theme, use_fetch,
 };
 use crate::{api, pages, text};
 
@@ -143,8 +143,8 @@ fn provide_state() {
 
     let toasts = Toasts::default();
     provide_context(toasts);
-    let history = History::follow(router, clock, toasts);
-    provide_context(history);
+    let rewind = Rewind::follow(router, clock, toasts);
+    provide_context(rewind);
 
     let user = CurrentUser::follow(stream);
     provide_context(user);
@@ -158,7 +158,7 @@ fn provide_state() {
     provide_context(Permissions::new(user, router));
 
     let cluster_name = Memo::new(move |_| router.cluster());
-    let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
+    let cluster = ClusterState::follow(stream, rewind, user, cluster_name.into());
     provide_context(cluster);
     provide_context(OpenProblems::follow(router));
 }

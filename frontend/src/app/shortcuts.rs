@@ -7,14 +7,9 @@ use web_sys::Element;
 use crate::browser::{find_element, has_modifier, open_dialog};
 use crate::components::{dialog_head, focus_next_row, focused_row, modal};
 use crate::router::{PAGES, Router};
-use crate::state::{History, Theme};
+use crate::state::{Rewind, Theme};
 
-pub(crate) fn listen(
-    router: Router,
-    history: History,
-    help: RwSignal<bool>,
-    theme: RwSignal<Theme>,
-) {
+pub(crate) fn listen(router: Router, rewind: Rewind, help: RwSignal<bool>, theme: RwSignal<Theme>) {
     let g_pressed = StoredValue::new(false);
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
         let after_g = g_pressed.get_value();
@@ -35,11 +30,11 @@ pub(crate) fn listen(
         match event.key().as_str() {
             key if after_g => handled = open_page_for(router, key),
             "g" => g_pressed.set_value(true),
-            "[" => history.step(false),
-            "]" => history.step(true),
+            "[" => rewind.step(false),
+            "]" => rewind.step(true),
             "?" => help.set(true),
             "t" => theme.update(|theme| *theme = theme.next()),
-            "l" | "L" => handled = history.leave(),
+            "l" | "L" => handled = rewind.leave(),
             "j" => handled = focus_next_row(true),
             "k" => handled = focus_next_row(false),
             " " if !is_on(&event, "button, a, [role=treeitem]") => {

@@ -15,7 +15,7 @@ use crate::components::{
 };
 use crate::format::escape_invisible;
 use crate::router::{Page, Router, SPAN};
-use crate::state::{CHART_SPANS, History, OpenProblems, Stream, shows_files, utc_offset_minutes};
+use crate::state::{CHART_SPANS, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes};
 use crate::text;
 use crate::timeline::{Shape, frame, gap_sides, total_shape};
 
@@ -82,9 +82,9 @@ fn live_page_note() -> AnyView {
 }
 
 fn live_button() -> AnyView {
-    let history = expect_context::<History>();
+    let rewind = expect_context::<Rewind>();
     let press = move |_| {
-        history.leave();
+        rewind.leave();
     };
     let label = || {
         if shows_files() {
@@ -103,14 +103,14 @@ fn live_button() -> AnyView {
 }
 
 fn time_bar() -> AnyView {
-    let history = expect_context::<History>();
+    let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
     let dragged = RwSignal::new(None::<Timestamp>);
 
     Effect::new(move || {
         let Some(at) = dragged.get() else { return };
         let open = move || {
-            history.open(at);
+            rewind.open(at);
             let _ = dragged.try_set(None);
         };
         scoped_timeout(open, DRAG_PAUSE);
@@ -123,8 +123,8 @@ fn time_bar() -> AnyView {
         None => text::day_and_age(at(), clock.present(), utc_offset_minutes(at())),
     };
 
-    let previous = move || history.step(false);
-    let next = move || history.step(true);
+    let previous = move || rewind.step(false);
+    let next = move || rewind.step(true);
 
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
@@ -138,17 +138,17 @@ fn time_bar() -> AnyView {
                 {icon_button("Previous change (press [)", Icon::PREVIOUS, Some("previous-change"), previous)}
                 {icon_button("Next change (press ])", Icon::NEXT, Some("next-change"), next)}
             </div>
-            {scrubber(history, dragged, shown)}
+            {scrubber(rewind, dragged, shown)}
             <div class="time-tools">{option_control("Time axis", SPAN, &CHART_SPANS)} {live_button()}</div>
-            {time_entry(history)}
-            <p class="time-note">{dynamic(move || moment_note(history, at()))}</p>
+            {time_entry(rewind)}
+            <p class="time-note">{dynamic(move || moment_note(rewind, at()))}</p>
         </section>
     }
     .into_any()
 }
 
 /// A field for a time, and buttons that move the shown moment.
-fn time_entry(history: History) -> AnyView {
+fn time_entry(rewind: Rewind) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let typed = RwSignal::new(String::new());
     let error = RwSignal::new(None::<&'static str>);
@@ -165,7 +165,7 @@ fn time_entry(history: History) -> AnyView {
                 }
                 Ok(at) if at > now => Some("This time is in the future."),
                 Ok(at) => {
-                    history.open(at);
+                    rewind.open(at);
                     typed.set(String::new());
                     None
                 }
@@ -176,7 +176,7 @@ fn time_entry(history: History) -> AnyView {
     let step = move |(minutes, label, title): (i64, &'static str, &'static str)| {
         let press = move |_| {
             if let Some(at) = clock.moment.get_untracked() {
-                history.open(Timestamp(at.0 + minutes * 60_000));
+                rewind.open(Timestamp(at.0 + minutes * 60_000));
             }
         };
         view! {
@@ -208,16 +208,16 @@ fn time_entry(history: History) -> AnyView {
 
 /// The blocked time of all locks, with a slider over it.
 fn scrubber(
-    history: History,
+    rewind: Rewind,
     dragged: RwSignal<Option<Timestamp>>,
     shown: Memo<Option<Timestamp>>,
 ) -> AnyView {
-    let position = move || history.axis().position(shown.get().unwrap_or_default());
+    let position = move || rewind.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
-        let axis = history.axis();
-        let total = history.with_map(|map| total_shape(&map.total));
+        let axis = rewind.axis();
+        let total = rewind.with_map(|map| total_shape(&map.total));
 
-        let incidents = history.with_incidents(|incidents| {
+        let incidents = rewind.with_incidents(|incidents| {
             let sides = |incident: &Incident| {
                 let start = axis.position(incident.since);
                 (
@@ -245,11 +245,11 @@ fn scrubber(
     };
 
     let marks = move || vec![("cursor", frame((position(), position())))];
-    let gaps = move || gap_sides(history.axis(), &history.gaps());
+    let gaps = move || gap_sides(rewind.axis(), &rewind.gaps());
 
     let drag = move |event: web_sys::Event| {
         if let Ok(position) = event_target_value(&event).parse::<f64>() {
-            dragged.set(Some(untrack(|| history.axis()).time_at(position)));
+            dragged.set(Some(untrack(|| rewind.axis()).time_at(position)));
         }
     };
 
@@ -269,17 +269,17 @@ fn scrubber(
                     on:input=drag
                 />
             </div>
-            {time_axis(move || history.axis(), AXIS_LABELS)}
+            {time_axis(move || rewind.axis(), AXIS_LABELS)}
         </div>
     }
     .into_any()
 }
 
 /// The gap or the worst problem at the shown moment.
-fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
+fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
-    if let Some(gap) = history.gap_at(at) {
+    if let Some(gap) = rewind.gap_at(at) {
         let note = view! {
             <span class="strong">"No data."</span> " " {gap.cause} " You see the last known state."
         };

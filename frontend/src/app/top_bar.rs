@@ -11,7 +11,7 @@ use crate::components::{
 };
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, History, Stream, Theme};
+use crate::state::{ClusterState, Rewind, Stream, Theme};
 use crate::text;
 
 /// Smaller differences between the clocks are not shown.
@@ -119,12 +119,12 @@ fn FallbackButton() -> impl IntoView {
 #[component]
 fn RewindButton() -> impl IntoView {
     let router = expect_context::<Router>();
-    let history = expect_context::<History>();
+    let rewind = expect_context::<Rewind>();
     let is_rewound = Memo::new(move |_| router.is_rewound());
 
     let press = move |_| {
-        if !history.leave() {
-            history.open_present();
+        if !rewind.leave() {
+            rewind.open_present();
         }
     };
 

@@ -16,7 +16,7 @@ use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_u
 use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
-use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, Stream, Toasts, utc_offset_minutes};
+use crate::state::{CHART_SPANS, CONTENTION_ROWS, Rewind, Stream, Toasts, utc_offset_minutes};
 use crate::timeline::{
     CHART_WIDTH, LEVEL_CLASSES, Shape, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
     level_bounds, mark_shapes, problem_periods,
@@ -40,7 +40,7 @@ struct Cell {
 
 #[derive(Clone, Copy)]
 struct MapState {
-    history: History,
+    rewind: Rewind,
     router: Router,
     toasts: Toasts,
     /// The cell under the pointer or the focus. It is described below the map.
@@ -49,7 +49,7 @@ struct MapState {
 
 impl MapState {
     fn select(self, name: &str, column: usize) {
-        let range = untrack(|| self.history.column(column));
+        let range = untrack(|| self.rewind.column(column));
         let cell = range.map(|range| Cell {
             name: name.to_owned(),
             start: range.from,
@@ -59,7 +59,7 @@ impl MapState {
     }
 
     fn column_of(self, cell: &Cell) -> Option<usize> {
-        self.history.with_map(|map| {
+        self.rewind.with_map(|map| {
             let is_inside = (map.from..map.to).contains(&cell.start);
             let column = map
                 .from
@@ -71,7 +71,7 @@ impl MapState {
 
     /// Reactive.
     fn column_count(self) -> usize {
-        self.history.with_map(|map| map.total.len()).unwrap_or(0)
+        self.rewind.with_map(|map| map.total.len()).unwrap_or(0)
     }
 
     /// Reactive.
@@ -84,11 +84,11 @@ impl MapState {
         let Some(cell) = self.cell.get_untracked() else {
             return;
         };
-        let Some(range) = untrack(|| self.history.column(self.column_of(&cell)?)) else {
+        let Some(range) = untrack(|| self.rewind.column(self.column_of(&cell)?)) else {
             return;
         };
 
-        let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
+        let is_lock = self.rewind.by.get_untracked() == ContentionBy::Lock;
         let cluster = untrack(|| self.router.cluster());
 
         self.toasts.run(async move {
@@ -105,7 +105,7 @@ impl MapState {
             };
 
             let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
-            self.history
+            self.rewind
                 .open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
             Ok(())
         });
@@ -114,16 +114,16 @@ impl MapState {
 
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
-    let history = expect_context::<History>();
+    let rewind = expect_context::<Rewind>();
 
     let map = MapState {
-        history,
+        rewind,
         router,
         toasts: expect_context(),
         cell: RwSignal::new(None),
     };
 
-    let rows = Memo::new(move |_| row_names(summary, history));
+    let rows = Memo::new(move |_| row_names(summary, rewind));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
 
     let class = move || {
@@ -141,7 +141,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     );
 
     let empty_text = move || {
-        let is_lock = history.by.get() == ContentionBy::Lock;
+        let is_lock = rewind.by.get() == ContentionBy::Lock;
         let text = if is_lock {
             "No lock is held."
         } else {
@@ -151,7 +151,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     };
 
     let error = move || {
-        history.error().map(|error| {
+        rewind.error().map(|error| {
             view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {error}</p> }
         })
     };
@@ -160,19 +160,19 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         <section class="section contention" aria-label="Contention" data-testid="contention">
             <header class="section-head bare">
                 <h2>"Contention"</h2>
-                {dynamic(move || (!is_empty.get()).then(|| legend(history)))}
+                {dynamic(move || (!is_empty.get()).then(|| legend(rewind)))}
                 <span class="spacer"></span>
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
                 {spans}
                 <a class="link" href=router.live_href(Page::Locks)>"All locks"</a>
             </header>
             <table class=class aria-label="Contention">
-                <thead>{dynamic(move || table_head(history))}</thead>
+                <thead>{dynamic(move || table_head(rewind))}</thead>
                 <tbody>{keyed_rows(move || rows.get(), move |(by, name), _| row(map, summary, by, name))}</tbody>
             </table>
             {dynamic(empty_text)}
-            {dynamic(move || history.with_map(|map| mark_legend(&map.marks))?)}
-            {start_note(history)}
+            {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
+            {start_note(rewind)}
             {dynamic(move || cell_note(map))}
             {dynamic(error)}
         </section>
@@ -181,8 +181,8 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 }
 
 /// The current top locks come first, then those that were contended earlier.
-fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, String)> {
-    let by = history.by.get();
+fn row_names(summary: Memo<Summary>, rewind: Rewind) -> Vec<(ContentionBy, String)> {
+    let by = rewind.by.get();
     let mut names: Vec<String> = match by {
         ContentionBy::Lock => summary
             .read()
@@ -193,7 +193,7 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
         ContentionBy::Client | ContentionBy::Session => Vec::new(),
     };
 
-    history.with_map(|map| {
+    rewind.with_map(|map| {
         for row in map.rows.iter().filter(|row| row.blocked_ms > 0) {
             if names.len() < MAX_ROWS && !names.contains(&row.name) {
                 names.push(row.name.clone());
@@ -204,8 +204,8 @@ fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, Str
     names.into_iter().map(|name| (by, name)).collect()
 }
 
-fn legend(history: History) -> Option<AnyView> {
-    let column_ms = history.with_map(|map| map.column_ms)?;
+fn legend(rewind: Rewind) -> Option<AnyView> {
+    let column_ms = rewind.with_map(|map| map.column_ms)?;
     let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
     let labels = bounds.into_iter().chain(["more".to_owned()]);
     let entry = |(class, label): (&str, String)| legend_entry(class, &label);
@@ -219,9 +219,9 @@ fn legend(history: History) -> Option<AnyView> {
         "Time that clients were blocked, per {}",
         text::round_duration(column_ms)
     );
-    let has_colours = history.by.get() != ContentionBy::Client;
+    let has_colours = rewind.by.get() != ContentionBy::Client;
     let problem = has_colours.then(|| legend_entry("worst", "during a problem"));
-    let gaps = gap_legend(&gap_sides(history.axis(), &history.gaps()));
+    let gaps = gap_legend(&gap_sides(rewind.axis(), &rewind.gaps()));
 
     Some(
         view! { <p class="legend quiet"><span>{title}</span> {entries} {problem} {gaps}</p> }
@@ -230,17 +230,17 @@ fn legend(history: History) -> Option<AnyView> {
 }
 
 /// Says why the time axis is shorter than the chosen span.
-fn start_note(history: History) -> Dynamic {
+fn start_note(rewind: Rewind) -> Dynamic {
     let clock = expect_context::<Stream>().clock;
     dynamic(move || {
         Some(footnote(text::history_start(
-            history.start()?,
+            rewind.start()?,
             clock.present(),
         )))
     })
 }
 
-fn table_head(history: History) -> AnyView {
+fn table_head(rewind: Rewind) -> AnyView {
     const CURRENT_STATE_COLUMNS: [(&str, &str); 4] = [
         ("o-who", "Held by"),
         ("o-time right", "Held for"),
@@ -248,7 +248,7 @@ fn table_head(history: History) -> AnyView {
         ("o-time right", "Longest wait"),
     ];
 
-    let (name, is_lock) = match history.by.get() {
+    let (name, is_lock) = match rewind.by.get() {
         ContentionBy::Lock => ("Lock", true),
         ContentionBy::Client => ("Client", false),
         ContentionBy::Session => ("Session", false),
@@ -260,7 +260,7 @@ fn table_head(history: History) -> AnyView {
             <th scope="col" class="o-path">{name}</th>
             <th scope="col" class="o-map">
                 <span class="hidden-label">"Contention over time"</span>
-                {time_axis(move || history.axis(), AXIS_LABELS)}
+                {time_axis(move || rewind.axis(), AXIS_LABELS)}
             </th>
             <th scope="col" class="o-blocked right">"Blocked time"</th>
             {is_lock.then(|| CURRENT_STATE_COLUMNS.map(title).into_iter().collect_view())}
@@ -270,12 +270,12 @@ fn table_head(history: History) -> AnyView {
 }
 
 fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) -> AnyView {
-    let history = map.history;
+    let rewind = map.rewind;
     let row_name = name.clone();
-    let recorded = Memo::new(move |_| history.row(&row_name));
+    let recorded = Memo::new(move |_| rewind.row(&row_name));
 
     let blocked = move || {
-        let is_complete = history.with_map(|map| map.left_out) == Some(0);
+        let is_complete = rewind.with_map(|map| map.left_out) == Some(0);
         match recorded.read().as_ref() {
             Some(row) => format_duration_seconds(row.blocked_ms),
             None if is_complete => format_duration_seconds(0),
@@ -350,7 +350,7 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
 
 /// A slider whose positions are the columns of the map.
 fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>) -> AnyView {
-    let history = map.history;
+    let rewind = map.rewind;
     let element = NodeRef::<Div>::new();
     let label = format!("Blocked time of {name}");
     let name = StoredValue::new(name);
@@ -365,11 +365,11 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     });
 
     let shapes = move || {
-        let column_ms = history.with_map(|map| map.column_ms).unwrap_or(1);
-        let by = history.by.get();
-        let problems = history.with_incidents(|all| problem_periods(all, by, &name.read_value()));
+        let column_ms = rewind.with_map(|map| map.column_ms).unwrap_or(1);
+        let by = rewind.by.get();
+        let problems = rewind.with_incidents(|all| problem_periods(all, by, &name.read_value()));
 
-        let start = history.axis().from.0;
+        let start = rewind.axis().from.0;
         let has_problem = |column: usize| {
             let from = start + column as i64 * column_ms as i64;
             let to = from + column_ms as i64;
@@ -381,8 +381,8 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
         recorded.read().as_ref().map(shapes).unwrap_or_default()
     };
 
-    let marks = move || row_marks(history, column.get());
-    let gaps = move || gap_sides(history.axis(), &history.gaps());
+    let marks = move || row_marks(rewind, column.get());
+    let gaps = move || gap_sides(rewind.axis(), &rewind.gaps());
 
     let select_at_pointer = move |event: &web_sys::MouseEvent| {
         let count = untrack(|| map.column_count());
@@ -420,7 +420,7 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
 
     let value_text = move || {
         column.get().and_then(|column| {
-            Some(cell_text(history, recorded.read().as_ref(), column)?.join(": "))
+            Some(cell_text(rewind, recorded.read().as_ref(), column)?.join(": "))
         })
     };
 
@@ -452,17 +452,17 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
 }
 
 /// Frames elections, outages, the selected column and the moment that the page shows. Reactive.
-fn row_marks(history: History, column: Option<usize>) -> Vec<Shape> {
-    let axis = history.axis();
+fn row_marks(rewind: Rewind, column: Option<usize>) -> Vec<Shape> {
+    let axis = rewind.axis();
 
-    let cell = column.and_then(|column| history.column(column));
+    let cell = column.and_then(|column| rewind.column(column));
     let cell = cell.map(|cell| (axis.position(cell.from), axis.position(cell.to)));
     let cell = cell.map(|sides| ("cell", frame(sides)));
 
-    let moment = history.moment().map(|moment| axis.position(moment));
+    let moment = rewind.moment().map(|moment| axis.position(moment));
     let moment = moment.map(|position| ("cursor", frame((position, position))));
 
-    let ensemble = history.with_map(|map| mark_shapes(axis, &map.marks));
+    let ensemble = rewind.with_map(|map| mark_shapes(axis, &map.marks));
     let ensemble = ensemble.into_iter().flatten();
 
     ensemble.chain(cell).chain(moment).collect()
@@ -477,13 +477,13 @@ fn focus_row(element: NodeRef<Div>, forward: bool) {
 }
 
 /// Describes the time range and the waits of a cell.
-fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
-    let range = history.column(column)?;
+fn cell_text(rewind: Rewind, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
+    let range = rewind.column(column)?;
     let blocked = row
         .and_then(|row| row.columns.get(column).copied())
         .unwrap_or(0);
     let time = text::time_range(range, utc_offset_minutes(range.from));
-    let is_gap = blocked == 0 && history.gaps().iter().any(|gap| gap.contains(range.from));
+    let is_gap = blocked == 0 && rewind.gaps().iter().any(|gap| gap.contains(range.from));
 
     Some([
         time,
@@ -498,8 +498,8 @@ fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Op
 fn cell_note(map: MapState) -> Option<AnyView> {
     let cell = map.cell.get()?;
     let [time, blocked] = cell_text(
-        map.history,
-        map.history.row(&cell.name).as_ref(),
+        map.rewind,
+        map.rewind.row(&cell.name).as_ref(),
         map.column_of(&cell)?,
     )?;
     let description =

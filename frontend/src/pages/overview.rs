@@ -19,7 +19,7 @@ use crate::pages::problem::problem_banner;
 use crate::pages::queue_charts::depth_chart;
 use crate::pages::{events, oldest_item_age, out_rate};
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, History, OpenProblems, shows_files, use_view};
+use crate::state::{ClusterState, OpenProblems, Rewind, shows_files, use_view};
 use crate::text;
 
 const MAX_CHIPS: usize = 3;
@@ -175,7 +175,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
     ];
 
     let router = expect_context::<Router>();
-    let history = expect_context::<History>();
+    let rewind = expect_context::<Rewind>();
     let paths = Memo::new(move |_| {
         summary
             .read()
@@ -208,7 +208,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
                         <th scope="col" class="o-path">"Queue"</th>
                         <th scope="col" class="o-map">
                             <span class="hidden-label">"Depth over time"</span>
-                            {time_axis(move || history.axis(), AXIS_LABELS)}
+                            {time_axis(move || rewind.axis(), AXIS_LABELS)}
                         </th>
                         {COLUMNS.map(title).into_iter().collect_view()}
                     </tr>

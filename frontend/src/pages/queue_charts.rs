@@ -15,7 +15,7 @@ use crate::components::{
 };
 use crate::format::{format_duration_seconds, format_number, format_rate, or_unknown};
 use crate::router::{Router, SPAN};
-use crate::state::{CHART_SPANS, Fetch, History, use_fetch};
+use crate::state::{CHART_SPANS, Fetch, Rewind, use_fetch};
 use crate::timeline::{Shape, frame, gap_sides, highest, step_line, value_at};
 
 /// Queues are sampled at this interval.
@@ -91,7 +91,7 @@ impl Chart {
 /// The charts of one queue.
 #[derive(Clone, Copy)]
 struct Charts {
-    history: History,
+    rewind: Rewind,
     recorded: Fetch<QueueHistory>,
     /// The time under the pointer.
     pointed: RwSignal<Option<Timestamp>>,
@@ -100,20 +100,20 @@ struct Charts {
 impl Charts {
     fn load(path: String, refresh_interval: Duration) -> Self {
         let router = expect_context::<Router>();
-        let history = expect_context::<History>();
+        let rewind = expect_context::<Rewind>();
 
         // The axis changes when the map arrives.
         let key = move || {
-            let has_axis = history.with_map(|_| ()).is_some() || history.error().is_some();
-            has_axis.then(|| (router.cluster(), path.clone(), history.axis()))
+            let has_axis = rewind.with_map(|_| ()).is_some() || rewind.error().is_some();
+            has_axis.then(|| (router.cluster(), path.clone(), rewind.axis()))
         };
         let recorded = use_fetch(key, |(cluster, path, axis)| async move {
             api::queue_history(&cluster, &path, axis).await
         });
-        recorded.refresh_every(refresh_interval, move || history.moment().is_none());
+        recorded.refresh_every(refresh_interval, move || rewind.moment().is_none());
 
         Self {
-            history,
+            rewind,
             recorded,
             pointed: RwSignal::new(None),
         }
@@ -126,12 +126,12 @@ impl Charts {
 
     /// The time whose values the legends show. Reactive.
     fn selected(self) -> Option<Timestamp> {
-        self.pointed.get().or_else(|| self.history.moment())
+        self.pointed.get().or_else(|| self.rewind.moment())
     }
 
     /// Reactive.
     fn lines(self, chart: &Chart) -> Vec<Shape> {
-        let axis = self.history.axis();
+        let axis = self.rewind.axis();
         let lines = self.recorded.last_value(|recorded| {
             let top = chart.top(recorded).unwrap_or_default();
             let shape = |line: &Line| {
@@ -147,18 +147,18 @@ impl Charts {
 
     /// A click opens the time under the pointer.
     fn plot(self, chart: &'static Chart) -> AnyView {
-        let history = self.history;
+        let rewind = self.rewind;
         let element = NodeRef::<Div>::new();
         let time = move |event: &web_sys::MouseEvent| {
-            Some(untrack(|| history.axis()).time_at(pointer_position(element, event)?))
+            Some(untrack(|| rewind.axis()).time_at(pointer_position(element, event)?))
         };
 
         let gaps = move || {
-            let sides = |recorded: &QueueHistory| gap_sides(history.axis(), &recorded.gaps);
+            let sides = |recorded: &QueueHistory| gap_sides(rewind.axis(), &recorded.gaps);
             self.recorded.last_value(sides).unwrap_or_default()
         };
         let cursor = move || {
-            let position = self.selected().map(|at| history.axis().position(at));
+            let position = self.selected().map(|at| rewind.axis().position(at));
             Vec::from_iter(position.map(|position| ("cursor", frame((position, position)))))
         };
         let scale = move || or_unknown(self.top(chart).map(chart.format));
@@ -172,7 +172,7 @@ impl Charts {
                     on:pointerleave=move |_| self.pointed.set(None)
                     on:click=move |event| {
                         if let Some(at) = time(&event) {
-                            history.open(at);
+                            rewind.open(at);
                         }
                     }
                 >
@@ -205,7 +205,7 @@ impl Charts {
             <div data-testid="queue-chart">
                 <p class="legend num">{dynamic(move || chart.lines.iter().map(entry).collect_view())}</p>
                 {self.plot(chart)}
-                {time_axis(move || self.history.axis(), AXIS_LABELS)}
+                {time_axis(move || self.rewind.axis(), AXIS_LABELS)}
             </div>
         }
         .into_any()

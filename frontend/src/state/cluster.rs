@@ -6,7 +6,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;
 use crate::state::stream::ClusterUnavailable;
-use crate::state::{ConnectionState, CurrentUser, History, Permissions, Stream, use_view};
+use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view};
 use crate::text;
 use crate::timeline::TimeRange;
 
@@ -26,7 +26,7 @@ pub(crate) struct ClusterState {
 impl ClusterState {
     pub(crate) fn follow(
         stream: Stream,
-        history: History,
+        rewind: Rewind,
         user: CurrentUser,
         name: Signal<String>,
     ) -> Self {
@@ -34,9 +34,8 @@ impl ClusterState {
         let info = Memo::new(move |_| view.read(ClusterInfo::clone));
         stop_clock_for_files(stream, info);
 
-        let status = Memo::new(move |_| {
-            connection_status(stream, history, &name.get(), info.get().as_ref())
-        });
+        let status =
+            Memo::new(move |_| connection_status(stream, rewind, &name.get(), info.get().as_ref()));
 
         let disabled_reason = Memo::new(move |_| {
             let read_only = stream
@@ -71,7 +70,7 @@ impl ClusterState {
                 info.read().as_ref().map(|info| info.status),
                 Some(ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::ReadOnly)
             );
-            !has_tree && history.moment().is_none()
+            !has_tree && rewind.moment().is_none()
         });
 
         let has_evidence = Memo::new(move |_| {
@@ -127,7 +126,7 @@ fn stop_clock_for_files(stream: Stream, info: Memo<Option<ClusterInfo>>) {
 
 fn connection_status(
     stream: Stream,
-    history: History,
+    rewind: Rewind,
     name: &str,
     info: Option<&ClusterInfo>,
 ) -> ConnectionStatus {
@@ -148,7 +147,7 @@ fn connection_status(
     // The past can also be viewed without ZooKeeper.
     if let Some(moment) = stream.clock.moment.get() {
         return ConnectionStatus::Past {
-            in_gap: history.gap_at(moment).is_some(),
+            in_gap: rewind.gap_at(moment).is_some(),
         };
     }
 

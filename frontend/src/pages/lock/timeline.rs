@@ -17,7 +17,7 @@ use crate::components::{
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
 use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
 use crate::router::{Router, UrlOption, encode};
-use crate::state::{Clock, ClusterState, Fetch, History, Stream, use_fetch, utc_offset_minutes};
+use crate::state::{Clock, ClusterState, Fetch, Rewind, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
     DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, forced_releases, frame, gap_sides,
     hold_names, holds, lanes, lock_at, mark_shapes, worst_hold,
@@ -112,7 +112,7 @@ enum Content {
 #[derive(Clone, Copy)]
 struct TimelineState {
     clock: Clock,
-    history: History,
+    rewind: Rewind,
     range: RwSignal<TimeRange>,
     /// The selected time. `None` for the newest.
     cursor: RwSignal<Option<Timestamp>>,
@@ -153,7 +153,7 @@ impl TimelineState {
 
         Self {
             clock,
-            history: expect_context(),
+            rewind: expect_context(),
             range,
             cursor: RwSignal::new(None),
             loaded,
@@ -231,7 +231,7 @@ impl TimelineState {
     }
 
     fn open_selected(self) {
-        self.history.open(untrack(|| self.selected()));
+        self.rewind.open(untrack(|| self.selected()));
     }
 
     /// Reads the loaded timeline, which stays while another range is loading. Reactive.
@@ -763,7 +763,7 @@ fn contender_table(state: TimelineState) -> AnyView {
         let open = move || {
             if let Some(contender) = contender.get_untracked() {
                 state
-                    .history
+                    .rewind
                     .open(contender.acquired.unwrap_or(contender.joined));
             }
         };

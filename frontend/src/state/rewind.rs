@@ -85,7 +85,7 @@ impl Chart {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct History {
+pub(crate) struct Rewind {
     router: Router,
     clock: Clock,
     toasts: Toasts,
@@ -97,7 +97,7 @@ pub(crate) struct History {
     has_map: Memo<bool>,
 }
 
-impl History {
+impl Rewind {
     pub(crate) fn follow(router: Router, clock: Clock, toasts: Toasts) -> Self {
         let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
         let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
