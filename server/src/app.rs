@@ -181,8 +181,8 @@ impl MirroredCluster {
     }
 
     /// Requests session details from ZooKeeper's servers.
-    pub fn session_info(&self) -> &Demand {
-        self.unredacted.session_info()
+    pub fn demand(&self) -> &Demand {
+        self.unredacted.demand()
     }
 
     /// Stops the alerts of an incident until a time; `None` allows them again.
@@ -516,12 +516,12 @@ impl VisibleCluster {
 
     /// Requests the watchers of a znode without waiting for them.
     pub fn request_watchers(&self, znode: &ZnodePath) {
-        self.cluster.session_info().request_watchers(znode);
+        self.cluster.demand().request_watchers(znode);
     }
 
     /// Requests the details of all sessions without waiting for them.
     pub fn request_sessions(&self) {
-        self.cluster.session_info().request_sessions();
+        self.cluster.demand().request_sessions();
     }
 
     pub fn stats(&self) -> MirrorStats {

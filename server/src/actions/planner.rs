@@ -70,11 +70,9 @@ impl ActionContext {
                 .filter_map(|lock| reported_at(&revision, lock))
                 .max()
                 .unwrap_or_default();
-            self.cluster.session_info().request_watches(
-                &locks,
-                Timestamp(last.0 + 1),
-                Instant::now(),
-            );
+            self.cluster
+                .demand()
+                .request_watches(&locks, Timestamp(last.0 + 1), Instant::now());
 
             let are_newer = |revision: &Revision| {
                 locks

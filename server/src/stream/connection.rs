@@ -300,7 +300,7 @@ impl Connection<'_> {
                     if last_received.elapsed() > IDLE_TIMEOUT {
                         return Err(Disconnect::Stalled);
                     }
-                    request_session_info(app, &subscriptions);
+                    request_session_details(app, &subscriptions);
                     self.send(&heartbeat(app, time_since(changed_at))).await?;
                     let newest_policy = app.authorizer.change_count();
                     if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
@@ -332,7 +332,7 @@ impl Connection<'_> {
         match received {
             ClientMessage::SubscriptionChange => {
                 let updates = subscriptions.updates(views);
-                request_session_info(self.app, subscriptions);
+                request_session_details(self.app, subscriptions);
                 self.send_updates(&updates).await?;
                 self.send_past_views(subscriptions).await?;
             }
@@ -510,9 +510,9 @@ fn revision_sum(app: &App) -> u64 {
         .fold(0, u64::wrapping_add)
 }
 
-fn request_session_info(app: &App, subscriptions: &Subscriptions) {
+fn request_session_details(app: &App, subscriptions: &Subscriptions) {
     for (cluster, view) in subscriptions.views() {
-        let Some(demand) = app.cluster(cluster).map(MirroredCluster::session_info) else {
+        let Some(demand) = app.cluster(cluster).map(MirroredCluster::demand) else {
             continue;
         };
 

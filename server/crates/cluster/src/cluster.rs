@@ -18,7 +18,7 @@ use crate::options::{HistoryLimits, Options};
 use crate::problems::{IncidentListener, Monitor};
 use crate::recorder::Recorder;
 use crate::replay_recorder::ReplayRecorder;
-use crate::session_info::{self, QueryCounts, SessionPoller};
+use crate::servers::{self, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.
 const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -43,7 +43,7 @@ pub struct Services {
 #[derive(Debug, Clone)]
 pub struct Cluster {
     mirror: Mirror,
-    session_info: Demand,
+    demand: Demand,
     recorder: Arc<Recorder>,
     ensemble: EnsembleWatcher,
     monitor: Arc<Monitor>,
@@ -65,15 +65,15 @@ impl Cluster {
             ..
         } = services;
         let options = Arc::new(options);
-        let session_info = Demand::default();
+        let demand = Demand::default();
 
         let (writer, mirror) = mirror::create(&options, services.clock.clone());
-        let recorder = Recorder::start(&options, &mirror, &session_info, retention, tasks, stop);
+        let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
 
         let (poller, session_reports) = SessionPoller::new(
             &options,
             mirror.clone(),
-            session_info.clone(),
+            demand.clone(),
             &services.session_queries,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
@@ -85,7 +85,7 @@ impl Cluster {
         let monitor = Arc::new(Monitor::open(
             &options,
             mirror.clone(),
-            session_info.clone(),
+            demand.clone(),
             services.incident_listener.clone(),
             recorder.clone(),
             ensemble.clone(),
@@ -96,14 +96,14 @@ impl Cluster {
         tasks.spawn(mirror::follow(
             options.clone(),
             writer,
-            session_info.clone(),
+            demand.clone(),
             session_reports,
             stop.clone(),
         ));
 
         Ok(Self {
             mirror,
-            session_info,
+            demand,
             recorder,
             ensemble,
             monitor,
@@ -133,12 +133,12 @@ impl Cluster {
         let (writer, mirror) = mirror::create(&options, clock.clock());
         let recorder = Recorder::open(&options, &mirror, &services.retention, Some(files.clone()));
 
-        let session_info = Demand::default();
+        let demand = Demand::default();
         let ensemble = EnsembleWatcher::default();
         let monitor = Monitor::open(
             &options,
             mirror.clone(),
-            session_info.clone(),
+            demand.clone(),
             None,
             recorder.clone(),
             ensemble.clone(),
@@ -152,7 +152,7 @@ impl Cluster {
 
         Ok(Self {
             mirror,
-            session_info,
+            demand,
             recorder,
             ensemble,
             monitor,
@@ -175,8 +175,8 @@ impl Cluster {
     }
 
     /// Client addresses, expiry and watches. They are queried only on request, and arrive in a later revision.
-    pub fn session_info(&self) -> &Demand {
-        &self.session_info
+    pub fn demand(&self) -> &Demand {
+        &self.demand
     }
 
     /// The health of the ZooKeeper servers.
@@ -196,13 +196,13 @@ impl Cluster {
 
     /// Requests the details of all sessions, and waits up to 1.5 s for a revision in which they are at most 5 s old.
     pub async fn refresh_sessions(&self) {
-        self.session_info.request_sessions();
+        self.demand.request_sessions();
         self.wait_for_report(|report| Some(report.at)).await;
     }
 
     /// Like [`Self::refresh_sessions`], and also for the watches at and below a znode.
     pub async fn refresh_watches(&self, path: &ZnodePath) {
-        self.session_info.request_lock(path);
+        self.demand.request_lock(path);
         self.wait_for_report(|report| Some(report.watches.get(path)?.at.min(report.at)))
             .await;
     }
@@ -214,7 +214,7 @@ impl Cluster {
             return;
         }
 
-        let oldest = self.mirror.clock().ago(session_info::POLL_INTERVAL);
+        let oldest = self.mirror.clock().ago(servers::POLL_INTERVAL);
         let is_fresh = |revision: &Revision| reported_at(&revision.session_report) >= Some(oldest);
         self.mirror.wait_for(SESSION_INFO_TIMEOUT, is_fresh).await;
     }

@@ -18,7 +18,7 @@ use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 use self::evaluation::{Evaluation, OwnSession, Round};
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::session_info::Sampler;
+use crate::servers::Sampler;
 use crate::zookeeper::Error;
 
 pub use quotas::{HardQuota, hard_quotas};

@@ -9,7 +9,7 @@ mod options;
 mod problems;
 mod recorder;
 mod replay_recorder;
-mod session_info;
+mod servers;
 pub mod zookeeper;
 
 pub use cluster::{Cluster, Services};
@@ -24,4 +24,4 @@ pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
 pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
-pub use session_info::{QueryCounts, WATCHES_INTERVAL};
+pub use servers::{QueryCounts, WATCHES_INTERVAL};

@@ -78,7 +78,7 @@ impl Recorder {
     pub(crate) fn start(
         options: &Options,
         mirror: &Mirror,
-        session_info: &Demand,
+        demand: &Demand,
         retention: &Arc<RetentionClock>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
@@ -87,12 +87,7 @@ impl Recorder {
 
         let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
         let masks = options.masks.clone();
-        let writer = RecordingThread::new(
-            recorder.clone(),
-            mirror.clone(),
-            session_info.clone(),
-            masks,
-        );
+        let writer = RecordingThread::new(recorder.clone(), mirror.clone(), demand.clone(), masks);
         mirror.record_to(sender);
         let stop = stop.clone();
         tasks.spawn_blocking(move || writer.run(&revisions, &stop));

@@ -14,7 +14,7 @@ use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity, Timestamp};
 
 use super::lag::{LeaderProgress, epoch};
-use crate::session_info::{Failure, MemberIds, Sample, Statistics};
+use crate::servers::{Failure, MemberIds, Sample, Statistics};
 
 /// One bad round is no finding: an election or a garbage collection takes that long.
 const MIN_ROUNDS: u32 = 2;

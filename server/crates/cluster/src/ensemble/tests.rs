@@ -7,7 +7,7 @@ use zooscope_protocol::ensemble::{
 use zooscope_protocol::{Finding, FindingCode, SessionId, Timestamp};
 
 use super::evaluation::{Evaluation, OwnSession, Round};
-use crate::session_info::{Failure, MemberIds, Sample, Statistics};
+use crate::servers::{Failure, MemberIds, Sample, Statistics};
 
 const LEADER: &str = "Mode: leader\nZxid: 0x100000005";
 const FOLLOWER: &str = "Mode: follower\nZxid: 0x100000005";

@@ -40,14 +40,14 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
-    session_info: Demand,
+    demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     cancel: CancellationToken,
 ) {
     let mut follower = Follower {
         options,
         writer,
-        session_info,
+        demand,
         session_reports,
         has_tree: false,
         failed_scans: 0,
@@ -62,7 +62,7 @@ pub(crate) async fn follow(
 struct Follower {
     options: Arc<Options>,
     writer: Writer,
-    session_info: Demand,
+    demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     /// Whether a scan has completed. After that, a lost connection only makes the mirror stale.
     has_tree: bool,
@@ -195,7 +195,7 @@ impl Follower {
                 let updater = Updater::new(
                     &mut self.writer,
                     &active.reader,
-                    &self.session_info,
+                    &self.demand,
                     private_parents,
                     started,
                 );

@@ -34,7 +34,7 @@ const ROLLBACK_NOTICE_MS: u64 = 3_600_000;
 pub(super) struct Updater<'a> {
     writer: &'a mut Writer,
     reader: &'a Arc<Reader>,
-    session_info: &'a Demand,
+    demand: &'a Demand,
     health: Health,
     /// The directories with children that the console may not read.
     private_parents: BTreeSet<ZnodePath>,
@@ -59,14 +59,14 @@ impl<'a> Updater<'a> {
     pub(super) fn new(
         writer: &'a mut Writer,
         reader: &'a Arc<Reader>,
-        session_info: &'a Demand,
+        demand: &'a Demand,
         private_parents: BTreeSet<ZnodePath>,
         scan_started: Instant,
     ) -> Self {
         Self {
             writer,
             reader,
-            session_info,
+            demand,
             health: Health::Healthy,
             private_parents,
             needs_owners: false,
@@ -135,7 +135,7 @@ impl<'a> Updater<'a> {
         }
 
         if !self.private_parents.is_empty() {
-            self.session_info.request_owners();
+            self.demand.request_owners();
         }
 
         let poller = Poller {
@@ -208,7 +208,7 @@ impl<'a> Updater<'a> {
         self.reader.dirty.finish_read();
 
         if std::mem::take(&mut self.needs_owners) {
-            self.session_info.request_owners();
+            self.demand.request_owners();
         }
 
         Ok(())

@@ -60,7 +60,7 @@ pub struct IncidentChange<'a> {
 pub struct Monitor {
     cluster: String,
     mirror: Mirror,
-    session_info: Demand,
+    demand: Demand,
     listener: Option<Arc<dyn IncidentListener>>,
     recorder: Arc<Recorder>,
     ensemble: EnsembleWatcher,
@@ -77,7 +77,7 @@ struct Sampling {
     /// Since when the mirror was live at the last sample. It changes with each outage, however short.
     live_since: Option<Timestamp>,
     saved_at: Option<Instant>,
-    session_info_at: Option<Instant>,
+    demanded_at: Option<Instant>,
     saved_holds: UsualHolds,
     saved_released: Arc<Vec<ReleasedHolder>>,
 }
@@ -86,7 +86,7 @@ impl Monitor {
     pub(crate) fn open(
         options: &Options,
         mirror: Mirror,
-        session_info: Demand,
+        demand: Demand,
         listener: Option<Arc<dyn IncidentListener>>,
         recorder: Arc<Recorder>,
         ensemble: EnsembleWatcher,
@@ -104,7 +104,7 @@ impl Monitor {
         Ok(Self {
             cluster: cluster.clone(),
             mirror,
-            session_info,
+            demand,
             listener,
             recorder,
             ensemble,
@@ -156,7 +156,7 @@ impl Monitor {
         }
 
         if sampling.live_since.replace(revision.info.since) != Some(revision.info.since) {
-            sampling.session_info_at = None;
+            sampling.demanded_at = None;
             self.incidents.lock().resume(now);
         }
 
@@ -171,7 +171,7 @@ impl Monitor {
         if newest_release
             .is_some_and(|holder| holder.released.millis_until(now.time) < RELEASE_FOLLOW_UP_MS)
         {
-            self.session_info.request_sessions();
+            self.demand.request_sessions();
         }
 
         self.update_incidents(Some(revision), now);
@@ -186,12 +186,12 @@ impl Monitor {
 
         if is_needed
             && is_due(
-                &mut sampling.session_info_at,
+                &mut sampling.demanded_at,
                 SESSION_INFO_INTERVAL,
                 now.instant,
             )
         {
-            self.session_info
+            self.demand
                 .request_watches(&locks, Timestamp::default(), now.instant);
         }
     }
@@ -292,7 +292,7 @@ impl Monitor {
 
         let mut requested = self.requested_addresses.lock();
         if !sessions.is_subset(&requested) {
-            self.session_info.request_sessions();
+            self.demand.request_sessions();
         }
         *requested = sessions;
     }

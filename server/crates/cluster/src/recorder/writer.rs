@@ -46,7 +46,7 @@ const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 pub(crate) struct RecordingThread {
     recorder: Arc<Recorder>,
     mirror: Mirror,
-    session_info: Demand,
+    demand: Demand,
     /// Znodes whose data is not recorded.
     masks: Vec<PathPattern>,
     newest: Arc<Revision>,
@@ -90,7 +90,7 @@ impl RecordingThread {
     pub(crate) fn new(
         recorder: Arc<Recorder>,
         mirror: Mirror,
-        session_info: Demand,
+        demand: Demand,
         masks: Vec<PathPattern>,
     ) -> Self {
         let cause = "The console was not running.".to_owned();
@@ -108,7 +108,7 @@ impl RecordingThread {
             recorder,
             newest: mirror.current(),
             mirror,
-            session_info,
+            demand,
             masks,
             seen_until: Timestamp::default(),
             recording: None,
@@ -303,7 +303,7 @@ impl RecordingThread {
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // The recording stores the addresses of clients, and the report shows holders without a session.
-            self.session_info.request_sessions();
+            self.demand.request_sessions();
         }
 
         let result = if self.recording.is_some() {

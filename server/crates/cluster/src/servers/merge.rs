@@ -129,7 +129,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::session_info::fixtures::answer;
+    use crate::servers::fixtures::answer;
 
     const OWN: &OwnSession = &OwnSession {
         id: SessionId(1),

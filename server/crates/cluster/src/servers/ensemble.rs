@@ -283,7 +283,7 @@ fn is_same_server(one: &ServerAnswer, other: &ServerAnswer) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session_info::fixtures::answer;
+    use crate::servers::fixtures::answer;
 
     fn from(origin: Origin, answer: ServerAnswer) -> ServerAnswer {
         ServerAnswer {

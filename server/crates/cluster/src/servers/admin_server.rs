@@ -288,7 +288,7 @@ mod tests {
     use zooscope_protocol::ZnodePath;
 
     use super::*;
-    use crate::session_info::fixtures;
+    use crate::servers::fixtures;
 
     /// An HTTP server that answers every command with the same body.
     async fn start_server(status: StatusCode, body: Vec<u8>) -> AdminServer {

@@ -345,7 +345,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::session_info::fixtures;
+    use crate::servers::fixtures;
 
     /// Whether the parser of each word accepts a text.
     struct Acceptance {
