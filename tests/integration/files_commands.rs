@@ -9,7 +9,7 @@ use harness::{Fixture, data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 
-const OPERATIONS: &str = include_str!("../../server/OPERATIONS.md");
+const OPERATIONS: &str = include_str!("../../server/docs/install.md");
 
 /// Returns the standard output, followed by the standard error.
 async fn run_on(folder: &Path, command: &str, code: i32) -> String {

@@ -50,7 +50,7 @@ prints() { grep -q -- "$1" <<<"$("${@:2}" 2>&1)"; }
 
 # documented FIRST NEXT: the commands of OPERATIONS.md from one heading until another.
 documented() {
-  sed -n "/^#* $1\$/,/^#* $2\$/p" "$repository/server/OPERATIONS.md" | sed -n '/```sh/,/```$/{/```/!p}' | grep ''
+  sed -n "/^#* $1\$/,/^#* $2\$/p" "$repository/server/docs/install.md" | sed -n '/```sh/,/```$/{/```/!p}' | grep ''
 }
 
 zookeeper_command=("$(realpath "$(command -v java)")" -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false

@@ -7,7 +7,10 @@ use zooscope_model::{RecipeAction, Software, known_software};
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../SOFTWARE.md");
+const FILE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../docs/reference/software.md"
+);
 const HEADER: &str = "| name | type | version | evidence | shown | reported if missing | actions |\n|---|---|---|---|---|---|---|\n";
 
 fn kind_name((kind, confidence): &(RecipeKind, Confidence)) -> String {
